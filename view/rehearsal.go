@@ -15,19 +15,21 @@ import (
 // Rehearsal shows the report of a rehearsal: the result, the stores, the durations and downtimes,
 // and every check, the failed ones first. The differences are in the summary above it.
 func Rehearsal(r *evidence.Rehearsal) []screen.Table {
-	top := screen.Pairs("REHEARSAL", "result", string(r.Result), "rehearsal", r.RehearsalID, "source", string(r.Plan.SourceIdentity)+" at cursor "+r.Plan.Cursor.String(),
-		"source untouched", yesOrNo(r.Source.LeftAlone()), "workload", r.Workload.Name+", "+r.Workload.Origin, "arm at fault", r.OddArm)
+	top := screen.Pairs("Rehearsal", "Result", string(r.Result), "Id", r.RehearsalID,
+		"Source", string(r.Plan.SourceIdentity)+" at cursor "+r.Plan.Cursor.String(),
+		"Source untouched", yesOrNo(r.Source.LeftAlone()),
+		"Workload", r.Workload.Name+", "+r.Workload.Origin, "Arm at fault", r.OddArm)
 	if refusals := failures.Refusals(r.Workload); refusals != "" {
-		top.Add("simulator refused", refusals)
+		top.Add("Simulator refused", refusals)
 	}
 	if n := r.Source.Meanwhile; n > 0 {
-		top.Add("concurrent commits", strconv.FormatUint(n, 10)+", by agents")
+		top.Add("Concurrent commits", strconv.FormatUint(n, 10)+", by agents")
 	}
 	for _, reason := range r.Reasons {
-		top.Mark(true, "REASON", reason)
+		top.Mark(true, "Reason", reason)
 	}
 	// Digests are left out: those of equal arms differ if each has imported the Markdown files by its own plan.
-	arms := screen.Table{Title: "arms", Head: []string{"arm", "driven by", "transactions"}}
+	arms := screen.Table{Title: "Arms", Head: []string{"arm", "driven by", "transactions"}}
 	for _, a := range r.Arms {
 		transactions := strconv.FormatUint(a.Transactions, 10)
 		if a.Cursor == 0 && a.Projection != "" {
@@ -47,7 +49,7 @@ func Rehearsal(r *evidence.Rehearsal) []screen.Table {
 }
 
 func commandCoverageTable(r *evidence.Rehearsal) screen.Table {
-	table := screen.Table{Title: "commands of LoopX", Head: []string{"command"}}
+	table := screen.Table{Title: "Commands of LoopX", Head: []string{"command"}}
 	for _, a := range r.Arms {
 		table.Head = append(table.Head, a.Name)
 	}
@@ -65,7 +67,7 @@ func yesOrNo(b bool) string {
 }
 
 func rehearsalDurationsTable(r *evidence.Rehearsal) screen.Table {
-	table := screen.Table{Title: "times", Head: []string{"arm", "phase", "ms", "what"}}
+	table := screen.Table{Title: "Times", Head: []string{"arm", "phase", "ms", "what"}}
 	for _, p := range r.Phases {
 		what := ""
 		if p.Failed {
@@ -88,13 +90,13 @@ func rehearsalDurationsTable(r *evidence.Rehearsal) screen.Table {
 }
 
 func rehearsalVerdictTables(r *evidence.Rehearsal) []screen.Table {
-	checks := screen.Table{Title: "checks", Head: []string{"by", "check", "arms", "outcome", "compared", "differences"}}
+	checks := screen.Table{Title: "Checks", Head: []string{"by", "check", "arms", "outcome", "compared", "differences"}}
 	for _, v := range r.Verdicts {
 		failing := (v.Outcome == parity.Differs || v.Outcome == parity.Failed) && v.Check != failures.CheckChanges
 		checks.Mark(failing, strings.TrimPrefix(failures.Code(r, v), "the "), v.Check, strings.Join(v.Arms, ", "), string(v.Outcome),
 			strconv.FormatUint(v.Compared, 10), strconv.FormatUint(v.Total, 10))
 	}
-	planted := screen.Table{Title: "planted differences", Head: []string{"arm", "planted", "found", "by"}}
+	planted := screen.Table{Title: "Planted differences", Head: []string{"arm", "planted", "found", "by"}}
 	for _, p := range r.Planted {
 		planted.Mark(!p.Found, p.Arm, p.Name, yesOrNo(p.Found), p.FoundBy)
 	}
@@ -102,7 +104,7 @@ func rehearsalVerdictTables(r *evidence.Rehearsal) []screen.Table {
 }
 
 func laterHoldsTable(holds []failures.Omission) screen.Table {
-	table := screen.Table{Title: "holds of the real move"}
+	table := screen.Table{Title: "Holds of the real move"}
 	for _, o := range holds {
 		for _, name := range o.Holds {
 			table.Add(name, o.Why())
@@ -112,7 +114,7 @@ func laterHoldsTable(holds []failures.Omission) screen.Table {
 }
 
 func skippedChecksTable(skipped []failures.Omission) screen.Table {
-	table := screen.Table{Title: "not checked"}
+	table := screen.Table{Title: "Not checked"}
 	if len(skipped) == 0 {
 		table.Rows = []screen.Row{{Cells: []string{"nothing", "every check could run"}}}
 	}

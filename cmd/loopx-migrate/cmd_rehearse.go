@@ -149,7 +149,7 @@ func (e *env) rehearsalAnswer(
 		return a, err // the result could not be written
 	}
 	// On the terminal only: facts carry no path.
-	paths := screen.Pairs("", "Note", result.Warning, "Result", out, "Copies", result.Copies)
+	paths := screen.Pairs("", "Note", result.Warning, "Copies", result.Copies)
 	a.Tables[0].Rows = append(a.Tables[0].Rows, paths.Rows...)
 	defer e.showReportCommand(a, out) // below the tables that follow
 	if strict, is := errors.AsType[failures.GapError](err); is {

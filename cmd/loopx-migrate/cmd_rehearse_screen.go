@@ -63,7 +63,7 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	for _, arm := range r.Arms {
 		add(wording.Store(arm.Kind), armSummary(r, arm))
 	}
-	add("Workload", failures.WorkloadOutcomes(r.Workload))
+	add("Workload", summarizeWorkload(r, details))
 	t.Rows = append(t.Rows, refusedOperations(r.Refused, details).Rows...)
 	if r.Result == evidence.Passed {
 		t.Rows = append(t.Rows, parityTable(r).Rows...)
@@ -84,6 +84,20 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	add("Excused", joinFirstDistinct(noteworthyExceptions(r)))
 	t.Rows = append(t.Rows, summarizeUnchecked(r).Rows...)
 	return t
+}
+
+// summarizeWorkload counts the operations. It leaves out the refused ones where all is well: a workload has wrong
+// operations on purpose, and their count would read as a fault.
+func summarizeWorkload(r *evidence.Rehearsal, details bool) string {
+	w := r.Workload
+	if details || w.Outcomes == nil || r.Result != evidence.Passed || len(r.Refused) > 0 {
+		return failures.WorkloadOutcomes(w)
+	}
+	var total uint64
+	for _, n := range w.Operations {
+		total += n
+	}
+	return fmt.Sprintf("%s, %d of which changed the copies", screen.Count(total, "operation"), w.Outcomes.Applied)
 }
 
 // summarizeUnchecked has the rows for what a rehearsal left out.
@@ -139,7 +153,7 @@ func nameParticularOmissions(all []failures.Omission) string {
 		parts = append(parts, screen.Count(values, "value")+" collapsed or omitted in Markdown")
 	}
 	if usual > 0 {
-		parts = append(parts, screen.Count(usual, "usual item"))
+		parts = append(parts, screen.Count(usual, "minor check"))
 	}
 	return strings.Join(parts, "; ") + " (--details)"
 }

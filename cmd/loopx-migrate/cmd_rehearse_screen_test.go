@@ -79,10 +79,10 @@ func TestRehearsalSummaryNamesWhatIsParticularAndCountsTheRest(t *testing.T) {
 		values = append(values, "value "+value+" on the legacy arm")
 	}
 	for want, entries := range map[string][]string{
-		"":                          nil,
-		"2 usual items (--details)": usual,
-		"a later entry":             {"a later entry"},
-		"LoopX's commands and store code; 2 usual items (--details)": {
+		"":                           nil,
+		"2 minor checks (--details)": usual,
+		"a later entry":              {"a later entry"},
+		"LoopX's commands and store code; 2 minor checks (--details)": {
 			usual[0], usual[1], "LoopX's commands and store code",
 		},
 		"whether agents get the same turns; a; b; c; d; 1 more item (--details)": {

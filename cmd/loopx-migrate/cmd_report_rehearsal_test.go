@@ -28,7 +28,7 @@ func TestPageOfARehearsalIsOneStepAwayAnywhere(t *testing.T) {
 	owner.Shell(printed).Want(t, 0, "passed").WantAbsent(t, "missing", "only the rehearsal")
 	page, err := os.ReadFile(filepath.Join(filepath.Dir(out), "result-report", evidence.FilePage))
 	require.NoError(t, err)
-	row := regexp.MustCompile(`Not checked (.*; )(\d+) usual items?`).FindStringSubmatch(rehearsed.Unwrapped())
+	row := regexp.MustCompile(`Not checked (.*; )(\d+) minor checks?`).FindStringSubmatch(rehearsed.Unwrapped())
 	require.NotNil(t, row, rehearsed.Stdout)
 	usual, err := strconv.Atoi(row[2])
 	require.NoError(t, err)

@@ -204,7 +204,7 @@ func findsCommandFaults(t *testing.T, d *installedGoal, faults []commandFault) {
 		}
 	}
 	if t.Failed() {
-		summary, _, _ := strings.Cut(screen.Stdout, "REHEARSAL")
+		summary, _, _ := strings.Cut(screen.Stdout, "\nRehearsal\n")
 		t.Log(summary, screen.Stderr)
 	}
 }

@@ -94,7 +94,7 @@ func addOmission(all []Omission, o Omission, why string, holds ...string) []Omis
 var uncheckedDescriptions = map[string]string{
 	"LoopX on the file copy of arm source":                       "LoopX's reading of the journal",
 	"LoopX on the file copy of arm file":                         "LoopX's reading of the journal",
-	"handoff mode legacy":                                        "the old rules for claims",
+	"handoff mode legacy":                                        "the handoff mode before the move",
 	"filtered Todo lists of two stores without their state file": "Todo filters without the Markdown file",
 	"order of the Todos of arms legacy and file":                 "the order of the Todos",
 	"order of the Todos of arms legacy and sqlite":               "the order of the Todos",
