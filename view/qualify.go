@@ -1,23 +1,30 @@
 package view
 
 import (
+	"strings"
+
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/qualify"
 )
 
-// Qualification shows the result of qualify: the store and machine that were measured, and each
-// performance budget, the failed ones first and with their likely cause.
+// Qualification shows the result of qualify: the store and machine that were measured, each budget that failed with
+// its likely cause, and those that are missing.
 func Qualification(l *qualify.Ledger) []screen.Table {
 	p := l.Profile
-	budgets := screen.Table{Title: "budgets, for a head of 64 KiB", Head: []string{"outcome", "what", "limit", "measured"}}
-	if l.Result == qualify.Failed {
-		budgets.Head = append(budgets.Head, "likely cause")
-	}
+	t := screen.Pairs("Qualification of "+p.Store+": "+string(l.Result), "Measures", qualify.Scope,
+		"Machine", p.Machine+", "+p.FileSystem, "Page", qualify.PageName+" in the folder of --dir has every figure")
+	var missing []string
 	for _, b := range l.Budgets {
-		cells := []string{string(b.Outcome), b.About, b.Figure(b.Limit), b.Found(), l.LikelyCause(b)}
-		budgets.Mark(b.Outcome == qualify.Failed, cells[:len(budgets.Head)]...)
+		switch b.Outcome {
+		case qualify.Failed:
+			t.Mark(true, "Failed", b.About+": "+b.Found()+", and the limit is "+b.Figure(b.Limit))
+			if cause := l.LikelyCause(b); cause != "" {
+				t.Mark(true, "Likely cause", cause)
+			}
+		case qualify.Missing:
+			missing = append(missing, b.About)
+		}
 	}
-	return []screen.Table{screen.Pairs("QUALIFICATION", "result", string(l.Result), "store", p.Store, "program", p.Program,
-		"measures", qualify.Scope, "machine", p.Machine, "file system", p.FileSystem,
-		"page", qualify.PageName+", in the folder of --dir"), budgets}
+	t.Rows = append(t.Rows, screen.Pairs("", "Missing", strings.Join(missing, "; ")).Rows...)
+	return []screen.Table{t}
 }

@@ -1,8 +1,9 @@
 package view
 
 import (
+	"cmp"
 	"fmt"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,53 +17,59 @@ func SoakSign(p soak.Plan, a *soak.Account) screen.Sign {
 	return screen.Sign{Act: fmt.Sprintf("soak, day %d of %d", day, p.Days), Rows: "operations", Done: uint64(a.Acknowledged())}
 }
 
-// Soak shows the state of a soak test, and the results for each kind of scheduled event.
+// Soak shows the state of a soak test, and the results of its scheduled events.
 func Soak(r soak.Report) []screen.Table {
-	state := "ended"
+	state, heartbeat := "ended", ""
 	if r.Running {
 		state = "running"
 	} else if r.Stopped() {
-		state = "NOT RUNNING"
+		state = "not running"
+	}
+	if !r.Finished {
+		heartbeat = r.Latest.UTC().Format(screen.TimeLayout)
 	}
 	elapsed := fmt.Sprintf("%s since %s", formatSeconds(r.Elapsed), r.Started.UTC().Format(screen.TimeLayout))
 	if r.Accelerate > 1 {
-		elapsed += fmt.Sprintf("; ACCELERATED %d times, so the days are simulated", r.Accelerate)
+		elapsed += fmt.Sprintf("; accelerated %d times, so the days are simulated", r.Accelerate)
 	}
-	about := screen.Pairs("SOAK on "+r.Store.Called(), "state", state, "verdict", string(r.Verdict), "day", fmt.Sprintf("%d of %d", r.Day, r.Days),
-		"running time", elapsed, "last heartbeat", r.Latest.UTC().Format(screen.TimeLayout), "not counted", summarizeSoakGaps(r, soak.WasStopped, soak.WasSuspended), "wall clock", summarizeSoakGaps(r, soak.ClockSet),
-		"operations", fmt.Sprintf("%d acknowledged, %d refused, %d unanswered", r.Operations, r.Answers[soak.Refused], r.Answers[soak.Unanswered]),
-		"ledger", "sha256:"+r.Ledger)
+	operations := fmt.Sprintf("%d acknowledged, %d refused, %d unanswered",
+		r.Operations, r.Answers[soak.Refused], r.Answers[soak.Unanswered])
+	title := fmt.Sprintf("Soak on %s, day %d of %d, %s: %s", r.Store.Called(), r.Day, r.Days, state, r.Verdict)
+	t := screen.Pairs(title, "Time", elapsed, "Heartbeat", heartbeat,
+		"Not counted", summarizeSoakGaps(r, soak.WasStopped, soak.WasSuspended),
+		"Wall clock", summarizeSoakGaps(r, soak.ClockSet), "Operations", operations, "Ledger", r.Ledger)
 	if c := r.Check; c != nil {
-		about.Mark(c.Err() != nil, "store check", fmt.Sprintf("%d transactions, %d acknowledged operations found exactly once", c.Transactions, c.Found))
+		found := fmt.Sprintf("%d commits, %d acknowledged operations found exactly once", c.Transactions, c.Found)
+		t.Mark(c.Err() != nil, "Store", found)
 	}
-	events := screen.Table{Title: "EVENTS", Head: []string{"event", "passed", "failed", "missing", "next"}}
-	for _, e := range soak.Events() {
-		failed := r.Count(e.Name, soak.Failed)
-		events.Mark(failed > 0, e.Name, strconv.Itoa(r.Count(e.Name, soak.Passed)), strconv.Itoa(failed), strconv.Itoa(r.Count(e.Name, soak.Missing)), formatSoakEventDueTime(r, e.Name))
-	}
-	return []screen.Table{about, events, soakProblemsTable(r)}
+	t.Rows = append(t.Rows, summarizeSoakEvents(r).Rows...)
+	return []screen.Table{t}
 }
 
-// soakProblemsTable lists the events that failed or are missing. A repeated problem is listed once.
-func soakProblemsTable(r soak.Report) screen.Table {
-	table := screen.Table{Title: "PROBLEMS"}
+// summarizeSoakEvents counts the events that passed, and lists those that did not. A repeated problem is listed once.
+func summarizeSoakEvents(r soak.Report) screen.Table {
+	var passed, notRun []string
+	for _, e := range soak.Events() {
+		if n := r.Count(e.Name, soak.Passed); n > 0 {
+			passed = append(passed, fmt.Sprintf("%d %s", n, e.Name))
+		} else if r.Count(e.Name, soak.Failed)+r.Count(e.Name, soak.Missing) == 0 {
+			notRun = append(notRun, e.Name)
+		}
+	}
+	t := screen.Pairs("", "Passed", strings.Join(passed, ", "), "Not run", strings.Join(notRun, ", "))
+	if len(r.Next) > 0 {
+		c := slices.MinFunc(r.Next, func(a, b soak.Coming) int { return cmp.Compare(a.In, b.In) })
+		t.Add("Next", fmt.Sprintf("%s on day %d, in %s", c.Event, c.Day, formatSeconds(c.In)))
+	}
 	listed := map[string]bool{}
 	for _, e := range r.Events {
 		if e.Outcome != soak.Passed && !listed[e.Event+e.Detail] {
 			listed[e.Event+e.Detail] = true
-			table.Mark(e.Outcome == soak.Failed, e.Event, fmt.Sprintf("%s on day %d", e.Outcome, e.Day), e.Detail)
+			text := fmt.Sprintf("%s on day %d: %s", e.Event, e.Day, e.Detail)
+			t.Mark(e.Outcome == soak.Failed, screen.Label(string(e.Outcome)), text)
 		}
 	}
-	return table
-}
-
-func formatSoakEventDueTime(r soak.Report, event string) string {
-	for _, c := range r.Next {
-		if c.Event == event {
-			return fmt.Sprintf("day %d, in %s", c.Day, formatSeconds(c.In))
-		}
-	}
-	return ""
+	return t
 }
 
 // summarizeSoakGaps sums the gaps in a soak test's running time, separately for each of the given

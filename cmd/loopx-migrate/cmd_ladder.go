@@ -46,7 +46,7 @@ func (e *env) ladder(ctx context.Context, c *cli.Context, _ globals) (*answer.An
 	case err != nil:
 		return nil, err
 	case unknown != "":
-		return nil, usageError("unknown_claim", "no claim's id begins with %q; loopx-migrate ladder lists them all", unknown)
+		return nil, usageError("unknown_claim", "no claim's id begins with %q; ladder --output json lists them all", unknown)
 	}
 	loopx := programs.Program{Name: programs.LoopX, Path: c.String("with-loopx")}
 	if loopx.Path != "" {
@@ -123,10 +123,17 @@ func ladderAnswer(all []ladder.Result, with ladder.Circumstances, private eviden
 		return nil, err
 	}
 	sum := ladder.Add(all)
-	a := &answer.Answer{Status: answer.Done, Sentence: sum.Sentence()}
+	a := &answer.Answer{Status: answer.Done, Sentence: sum.Sentence(), Headline: sum.Sentence()}
 	a.Fact("claims", all, "counts", sum, "tried_with", with)
-	a.Show(view.Claims(all), view.TriedWith(with))
+	a.Show(view.Claims(all))
+	if sum[ladder.Fail] > 0 { // for the report to the maintainers
+		a.Show(view.TriedWith(with))
+	}
 	testableHere := func(r ladder.Result) bool { return r.State == ladder.Unverified && r.TestedBy == "" }
 	testedAllItCan := sum[ladder.Pass] > 0 && !slices.ContainsFunc(all, testableHere)
-	return a, sum.Verdict(allowUnverified || testedAllItCan, allowPending)
+	if err := sum.Verdict(allowUnverified || testedAllItCan, allowPending); err != nil {
+		a.Headline = "These claims did not pass:" // the error has the counts
+		return a, err
+	}
+	return a, nil
 }

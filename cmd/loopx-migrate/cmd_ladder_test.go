@@ -119,7 +119,7 @@ func TestClaimOfMakeCrashIsListedAndDoesNotFailTheLadder(t *testing.T) {
 
 	both := e2e.Run(t, "ladder", "--only", "crash.every_effect", "--only", "usage.refused_first")
 
-	both.Want(t, 0).WantMatch(t, `crash.every_effect +unverified .* only make crash can test it`, "1 pass")
+	both.Want(t, 0).WantMatch(t, `Unverified +crash.every_effect: .*only make crash can test it`, "1 pass")
 }
 
 // No flag lets through what is private.

@@ -89,7 +89,7 @@ func init() {
 			"A rehearsal names the change. Only `--strict` can fail for it."),
 		failure("unknown_claim", 2,
 			"No ladder claim has this id.",
-			"`ladder` lists them."),
+			"`ladder --output json` lists them."),
 		failure("claim_failed", 1,
 			"A ladder claim failed.",
 			"Report it with the output."),
