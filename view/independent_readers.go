@@ -13,8 +13,8 @@ import (
 // stores. It also shows whether they detected the differences that were planted in copies to test
 // them.
 func Witness(verdicts []evidence.CheckVerdict, found []evidence.Planted, notChecked []evidence.NotChecked) []screen.Table {
-	checks := screen.Table{Title: "WITNESS", Head: []string{"check", "arms", "outcome", "compared", "differences"}}
-	differences := screen.Table{Title: "differences", Head: []string{"check", "where"}}
+	checks := screen.Table{Title: "Witness", Head: []string{"check", "arms", "outcome", "compared", "differences"}}
+	differences := screen.Table{Title: "Differences", Head: []string{"check", "where"}}
 	for _, v := range verdicts {
 		checks.Mark(v.Outcome != parity.Equal, v.Check, fmt.Sprint(v.Arms), string(v.Outcome),
 			strconv.FormatUint(v.Compared, 10), strconv.FormatUint(v.Total, 10))
@@ -22,7 +22,7 @@ func Witness(verdicts []evidence.CheckVerdict, found []evidence.Planted, notChec
 			differences.Mark(true, v.Check, Difference(d))
 		}
 	}
-	planted := screen.Table{Title: "differences planted in copies", Head: []string{"planted", "arm", "at", "found by", "field"}}
+	planted := screen.Table{Title: "Differences planted in copies", Head: []string{"planted", "arm", "at", "found by", "field"}}
 	for _, p := range found {
 		by := p.FoundBy
 		if !p.Found {
@@ -36,7 +36,7 @@ func Witness(verdicts []evidence.CheckVerdict, found []evidence.Planted, notChec
 	}
 	tables = append(tables, planted)
 	if len(notChecked) > 0 {
-		skipped := screen.Table{Title: "not checked"}
+		skipped := screen.Table{Title: "Not checked"}
 		for _, n := range notChecked {
 			skipped.Add(n.What, n.Why)
 		}

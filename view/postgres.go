@@ -39,7 +39,7 @@ type ServerGoal struct {
 // ServerGoals lists the Goals of a PostgreSQL database, for JSON output and as a table.
 func ServerGoals(rows []pgstore.GoalRow) ([]ServerGoal, screen.Table) {
 	found := []ServerGoal{}
-	table := screen.Table{Title: "GOALS", Head: []string{"tenant", "goal", "state", "cursor", "last commit", "bytes", "owned by"}}
+	table := screen.Table{Head: []string{"tenant", "goal", "state", "cursor", "last commit", "bytes", "owned by"}}
 	for _, r := range rows {
 		goal := ServerGoal{Tenant: r.Tenant, Goal: r.Goal, State: string(r.State), Cursor: r.Cursor.String(), Bytes: r.Bytes}
 		goal.LeadHost, _, _ = strings.Cut(r.LeadName, ":")
@@ -71,7 +71,7 @@ type AuditEntry struct {
 // AuditTrail lists the audit trail of a PostgreSQL database, for JSON output and as a table.
 func AuditTrail(entries []authority.Entry) ([]AuditEntry, screen.Table) {
 	found := []AuditEntry{}
-	table := screen.Table{Title: "TRAIL", Head: []string{"at", "goal", "command", "outcome", "principal", "host", "operation"}}
+	table := screen.Table{Head: []string{"at", "goal", "command", "outcome", "principal", "host", "operation"}}
 	for _, entry := range entries {
 		d := AuditEntry{At: entry.At.UTC(), Goal: entry.Goal, Command: entry.Command,
 			Outcome: cmp.Or(entry.Reason, "unfinished"), OperationID: entry.ID,

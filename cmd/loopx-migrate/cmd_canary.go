@@ -45,7 +45,7 @@ func (e *env) canary(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	prepare := e.canarySetups(c.String("store"), g)
 	a := &answer.Answer{Status: answer.Done}
 	if !namesCanaryGoal(g) {
-		a.Show(e.describeDisposableGoal(g))
+		a.Headline = e.describeDisposableGoal(g)
 	}
 	reports := map[string]any{}
 	for _, begin := range prepare {
@@ -71,14 +71,14 @@ func (e *env) canary(ctx context.Context, c *cli.Context, g globals) (*answer.An
 }
 
 // describeDisposableGoal says that none of the user's Goals is tested, and how to test one.
-func (e *env) describeDisposableGoal(g globals) screen.Table {
+func (e *env) describeDisposableGoal(g globals) string {
 	advice := "--goal-id tests one that is marked disposable"
 	here, err := migrate.Open(e.optionsWithLocation(g))
 	if err == nil && canary.CheckMark(here.Flow.Place.Root(), here.Found.GoalID) == nil {
 		id := here.Found.GoalID
 		advice = "to test " + id + " itself, add " + screen.Shell([]string{"--goal-id", id})
 	}
-	return screen.Pairs("", "Goal", "a temporary one, and none of yours; "+advice)
+	return "The Goal is a temporary one, and none of yours; " + advice + "."
 }
 
 func namesCanaryGoal(g globals) bool {

@@ -111,9 +111,9 @@ func TestCanarySaysFirstThatItTestsAnotherGoal_Slow(t *testing.T) {
 	t.Parallel()
 	dir := fixture.ShortCopy(t, "goal-file-v1")
 	user := e2e.NewEmptyHome(t).In(filepath.Join(dir, "project"))
-	const command, first = "canary --store file --todos 2", `\A\s*Goal +a temporary one, and none of yours; `
+	const command, first = "canary --store file --todos 2", `\AThe Goal is a temporary one, and none of yours; `
 
 	user.RunCLI(command).OK(t).WantMatch(t, first+"--goal-id tests one")
 	require.NoError(t, canary.Mark(filepath.Join(dir, "runtime"), "harbour-crane"))
-	user.RunCLI(command).OK(t).WantMatch(t, first+`to test harbour-crane itself,\s+add\s+--goal-id\s+harbour-crane`)
+	user.RunCLI(command).OK(t).WantMatch(t, first+`to test harbour-crane\s+itself,\s+add\s+--goal-id\s+harbour-crane`)
 }

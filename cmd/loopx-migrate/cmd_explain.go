@@ -39,6 +39,7 @@ func (e *env) explain(_ context.Context, c *cli.Context, _ globals) (*answer.Ans
 	a := &answer.Answer{Status: answer.Done}
 	a.Fact("reason", entry)
 	exits := strings.ReplaceAll(strings.Trim(fmt.Sprint(entry.Exits), "[]"), " ", " or ")
-	a.Show(screen.Pairs(entry.Code, "kind", string(entry.Class), "exit status", exits, "meaning", entry.Meaning, "remedy", entry.Remedy))
+	a.Show(screen.Pairs(entry.Code, "Kind", string(entry.Class), "Exit status", exits,
+		"Meaning", entry.Meaning, "Remedy", entry.Remedy))
 	return a, nil
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/urfave/cli/v2"
 
@@ -10,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -50,7 +50,8 @@ func (e *env) pgGoals(ctx context.Context, _ *cli.Context, g globals) (*answer.A
 		return nil, err
 	}
 	found, table := view.ServerGoals(rows)
-	a := &answer.Answer{Status: answer.Done, Sentence: fmt.Sprintf("%d goal(s). Nothing was changed.", len(found))}
+	a := &answer.Answer{Status: answer.Done}
+	leadWith(a, "The database has "+screen.Count(len(found), "Goal")+".")
 	a.Fact("goals", found)
 	a.Show(table)
 	return a, nil

@@ -1,12 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -35,7 +36,8 @@ func (e *env) pgTrail(ctx context.Context, _ *cli.Context, g globals) (*answer.A
 		return nil, err
 	}
 	found, table := view.AuditTrail(entries)
-	a := &answer.Answer{Status: answer.Done, Sentence: fmt.Sprintf("%d command(s). Nothing was changed.", len(found))}
+	a := &answer.Answer{Status: answer.Done}
+	leadWith(a, "The trail of "+cmp.Or(g.GoalID, "the tenant "+g.tenant)+" has "+screen.Count(len(found), "command")+".")
 	a.Fact("trail", found)
 	a.Show(table)
 	return a, nil

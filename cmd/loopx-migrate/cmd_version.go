@@ -62,7 +62,8 @@ func (e *env) version(_ context.Context, _ *cli.Context, _ globals) (*answer.Ans
 	if !admitted {
 		admittance = "LoopX does not admit it"
 	}
-	a.Show(screen.Pairs("loopx-migrate "+version, "revision", revision, "go", runtime.Version()+" "+runtime.GOOS+"/"+runtime.GOARCH,
-		"sqlite", linked.Version+", "+admittance, "formats", strings.Join(formatsRead, ", "), "moves a Goal between", strings.Join(migratableKinds, ", ")))
+	a.Show(screen.Pairs("loopx-migrate "+version, "Revision", revision,
+		"Go", runtime.Version()+" "+runtime.GOOS+"/"+runtime.GOARCH, "SQLite", linked.Version+", "+admittance,
+		"Formats", strings.Join(formatsRead, ", "), "Stores", "Markdown files, JSON journal, SQLite, PostgreSQL"))
 	return a, nil
 }
