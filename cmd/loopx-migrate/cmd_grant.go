@@ -57,9 +57,9 @@ func (e *env) describeGrantChange(a *answer.Answer, r cutover.Request) *answer.A
 		return nil
 	}
 	if a.Status == answer.Done {
-		a.Sentence = r.Principal + " may now change " + e.globals.GoalID + "."
+		a.Sentence = "Granted " + r.Principal + " access to " + e.globals.GoalID + "."
 		if r.Command == cutover.CommandRevoke {
-			a.Sentence = r.Principal + " may no longer change " + e.globals.GoalID + "."
+			a.Sentence = "Revoked the access of " + r.Principal + " to " + e.globals.GoalID + "."
 		}
 		a.Idle = true
 	}
