@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/goal/storecopy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/side"
@@ -34,8 +35,8 @@ func (f *Flow) CopyAlone(ctx context.Context, r Request, from, to side.Ref) (Res
 		Place:     Target{Path: to.Path, Tenant: to.Tenant}.LocationDigest(),
 	}
 	plan, err := planStandaloneCopy(ctx, f, r, from, target, "copy every transaction into the store given by --to",
-		"verify the copy in full and compare the logical digests",
-		"the authority, its fences and the manifest are not changed")
+		screen.StepVerifyCopy,
+		screen.StepKeepAuthority)
 	if err != nil {
 		return Result{}, err
 	}
@@ -95,7 +96,7 @@ func (f *Flow) ExportArchive(ctx context.Context, r Request, from side.Ref, path
 	target := PlanSide{Kind: "archive", Elsewhere: true, Place: Target{Path: path}.LocationDigest()}
 	plan, err := planStandaloneCopy(ctx, f, r, from, target,
 		"write every transaction as one line of an archive, and read all of it back",
-		"the authority, its fences and the manifest are not changed")
+		screen.StepKeepAuthority)
 	if err != nil {
 		return Result{}, err
 	}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 )
 
 // leadWith makes a sentence the answer's own, and the first line of its screen.
@@ -26,28 +25,11 @@ var technicalFacts = []string{
 	"provider_revision", "store", "store_identity", "this_runtime_root", "todos",
 }
 
-// abridge shortens the preview or result of a command that is no stage of a move, unless --details was given.
+// abridge shortens the result of a command that is no stage of a move, unless --details was given.
 func (e *env) abridge(a *answer.Answer) {
-	if a == nil || len(a.Tables) == 0 || e.details {
-		return
-	}
-	if plan := e.outcome.Result.Plan; plan != nil {
-		a.Tables[0].Rows = rewordSteps(a.Tables[0].Rows, plan.Effects)
-	} else {
+	if a != nil && e.outcome.Result.Plan == nil && !e.details {
 		omitRows(a, technicalFacts...)
 	}
-}
-
-func rewordSteps(rows []screen.Row, steps []string) (kept []screen.Row) {
-	for _, row := range rows {
-		if slices.Contains(steps, row.Cells[1]) {
-			row.Cells[1] = wording.Step(row.Cells[1])
-		}
-		if row.Cells[1] != "" {
-			kept = append(kept, row)
-		}
-	}
-	return kept
 }
 
 // omitRows removes the rows with these names from the first table of an answer, and the table if nothing is left.

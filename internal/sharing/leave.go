@@ -71,7 +71,7 @@ func planLeave(f *cutover.Flow, r cutover.Request) (cutover.Plan, error) {
 	}
 	link, _ := gateway.LoadLink(f.Place) // a host that has lost its token can leave too
 	plan.Grants = link.Invitation        // so that the plan does not match a later join
-	plan.Effects = []string{"remove the Goal from LoopX's registries on this host", "ask the service to end this host's access, and delete the token"}
+	plan.Effects = []string{screen.StepLeaveRegistries, screen.StepEndServiceAccess}
 	plan.Notes = []cutover.Note{
 		{Label: "Stays", Text: "the state file and the run history here, and the Goal on the serving host"},
 		{Label: "Kept", Text: "a copy of the project's registry, in " + f.Place.Rel(f.Folder.Quarantine(leaveQuarantine))},

@@ -45,7 +45,9 @@ func Effects(p cutover.Plan) (notes []cutover.Note) {
 		return []cutover.Note{{Label: "Keeps", Text: text}}
 	}
 	for _, effect := range p.Effects {
-		notes = append(notes, cutover.Note{Label: "Changes", Text: effect})
+		if !screen.IsRoutineStep(effect) {
+			notes = append(notes, cutover.Note{Label: "Changes", Text: effect})
+		}
 	}
 	return notes
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/records/copyrecord"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
@@ -146,7 +147,7 @@ func (c *copier) makePlan(r cutover.Request) cutover.Plan {
 		Effects: []string{
 			"compare the file with the server, and copy the commits that it lacks",
 			"copy and read back each new commit, until this command is stopped",
-			"the authority, its fences and the manifest are not changed",
+			screen.StepKeepAuthority,
 		},
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
 	"github.com/loopx-project/loopx-migrate/internal/records"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
@@ -41,7 +42,7 @@ func beginHandOver(ctx context.Context, f *cutover.Flow, r cutover.Request) (cut
 				return p, err
 			}
 			p.Effects = []string{"freeze the Goal and fence its store; agents are refused from then on", p.Effects[0],
-				"record the hand-over, and only then give the file its name", "remove the Goal from LoopX's registries; its store and files stay"}
+				screen.StepRecordHandOver, "remove the Goal from LoopX's registries; its store and files stay"}
 			p.Notes = append(p.Notes, newNote("Undo", "abort, which cannot know whether the file was restored; or restore a later hand-over"))
 			if hosts, err := gateway.JoinedHosts(f.Place); err != nil {
 				p.Notes = append(p.Notes, newNote("Hosts", "any that have joined lose access, and their list cannot be read: "+hold.FirstLine(err)))

@@ -118,7 +118,7 @@ func (x *restore) listEffects() (effects []string) {
 		}
 	}
 	replaces, markdown := !x.keepsStore, x.contents.Kind == authority.KindLegacy
-	add(replaces && !markdown, "copy the history to a new SQLite store and verify the copy")
+	add(replaces && !markdown, screen.StepRestoreHistory)
 	add(replaces && markdown, "import the Todos and leases of the Markdown files into a new SQLite store, and compare both")
 	add(x.catchesUp, "append the commits that the server lacks, with their receipts, and compare both histories")
 	hasOwnParts := x.keepsStore || len(x.here.status.Observation.Stores()) > 0 || x.here.state != nil
@@ -128,8 +128,8 @@ func (x *restore) listEffects() (effects []string) {
 		add(true, reversal.DescribeClosing(m))
 	}
 	add(gateway.Joined(x.f.Place), "remove this host's token for the service; the Goal is then this host's own")
-	add(replaces || x.changesNonStoreParts(), "write the Goal's files and its registry entry")
-	add(replaces, "select the new store, and check the Goal with LoopX")
+	add(replaces || x.changesNonStoreParts(), screen.StepRestoreFiles)
+	add(replaces, screen.StepSelectAndCheck)
 	return effects
 }
 
