@@ -26,7 +26,7 @@ func (l Lines) adaptCommandForPeople(argv []string) []string {
 	}
 	attests := next.Has("writers-stopped") && !typed.Has("writers-stopped") // only the operator can
 	switch {
-	case next.Has("execute", "left"), l.TakesConfirm == nil, !l.TakesConfirm(next.Words):
+	case !l.canAsk(next):
 		return next.Argv()
 	case attests, !repeats, typed.Has("confirm"):
 		return l.convertToDialog(next).Argv()
@@ -34,6 +34,11 @@ func (l Lines) adaptCommandForPeople(argv []string) []string {
 		return next.Without("yes").With(cmdline.On("yes")).Argv()
 	}
 	return withConfirm(next).Argv()
+}
+
+// canAsk reports whether --confirm can be added to a command.
+func (l Lines) canAsk(next cmdline.Line) bool {
+	return !next.Has("execute", "left") && l.TakesConfirm != nil && l.TakesConfirm(next.Words)
 }
 
 func withConfirm(next cmdline.Line) cmdline.Line {

@@ -43,7 +43,7 @@ func changeSQLiteFile(t *testing.T, path, statement string) {
 func assertGoldenComparison(t *testing.T, name string, got clitest.Result) {
 	t.Helper()
 	shown, path := got.Stdout+got.Stderr, filepath.Join("testdata", "compare", name+".txt")
-	shown = regexp.MustCompile(`([=:])/\S*/`).ReplaceAllString(shown, "${1}DIR/")
+	shown = regexp.MustCompile(`([ :])/\S*/`).ReplaceAllString(shown, "${1}DIR/")
 	if *update {
 		e2e.WriteFile(t, path, []byte(shown))
 	}
