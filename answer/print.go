@@ -83,7 +83,11 @@ func (p Printer) writeStdoutText(out *bytes.Buffer, a *Answer) error {
 		}
 	}
 	summarize := (a.Refusal == nil || a.isStatusOfSeveralGoals()) && a.Night == nil
-	result := strings.TrimSpace(cmp.Or(a.Headline, a.Sentence) + " " + a.sayWhetherAgentsCanWork())
+	sentence, verdict := cmp.Or(a.Headline, a.Sentence), a.sayWhetherAgentsCanWork()
+	result := strings.TrimSpace(sentence + " " + verdict)
+	if !terminal && len(result) > screen.Width { // a pipe gets the sentence unbroken
+		result = strings.TrimSpace(sentence + "\n" + screen.Wrap(verdict, screen.Width))
+	}
 	switch {
 	case a.Headline != "" && !summarize:
 		fmt.Fprintln(out, screen.Wrap(a.Headline, screen.Width))

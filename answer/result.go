@@ -158,7 +158,8 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 		a.Sentence = fmt.Sprintf("Stopped. The copy is verified through commit %s, %s behind the source. Run the same command to continue.", through, rest["behind"])
 	}
 	if result.Status == "replayed" {
-		a.Sentence = fmt.Sprintf("%s was already executed: this is its stored outcome, and nothing else was done.", r.Command)
+		a.Sentence = r.Command + " was already executed on " + cmp.Or(l.Goal, "the Goal") +
+			": this is its stored outcome, and nothing else was done."
 		a.Fact("replayed", true)
 	}
 	for _, note := range a.addNotes(result, result.Notes, details) {

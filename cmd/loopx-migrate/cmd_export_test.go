@@ -211,7 +211,7 @@ func TestExportFindsTheTenantOfAPostgreSQLGoal(t *testing.T) {
 	t.Parallel()
 	m := e2e.NewServerUserInPostgreSQL(t)
 	for _, target := range []string{"sqlite:copy.db", "file:copy.json", "sqlite:other.db --tenant other"} {
-		copied := m.Ask("export --yes --to "+target).Want(t, 0, "The copy is done")
+		copied := m.Ask("export --yes --to "+target).Want(t, 0, "Every row was read back")
 		m.Run(copied.Next(t)...).OK(t)
 	}
 }

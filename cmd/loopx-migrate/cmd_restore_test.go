@@ -159,7 +159,7 @@ func TestGoingBackToABackupCanBeUndone_Slow(t *testing.T) {
 		h.RunCLI("export --from " + kind + ":" + kept[0] + " --to archive:../today.jsonl --yes").OK(t)
 		h.RunCLI("restore ../today.jsonl --take backup:history --accept commits_missing:5 --reason undo --yes").OK(t)
 		h.RunCLI("export --to backup:../now.tar.gz --yes").OK(t)
-		h.RunCLI("verify ../now.tar.gz --output json").Want(t, 0, `"cursor": "5"`, `"operation_id": "today"`)
+		h.RunCLI("verify ../now.tar.gz --output json").Want(t, 0, `"cursor": 5`, `"operation_id": "today"`)
 	}
 }
 

@@ -54,7 +54,10 @@ func TestMarkdownGoalMovesWithTwoQuestions(t *testing.T) {
 	lock := `{"schema_version": "file_lock_holder_v0", "pid": 4242, "released_at": "2026-12-01T16:00:00Z"}`
 	e2e.WriteFile(t, l.StateFile(0)+".lock", []byte(lock))
 	c := l.AtTerminal(confirmOne).TypeAfter("Todo sections are erased", "").TypeAfter("Enter: soft_claim", "\n").TypeAfter("last wrote to g00", "").TypeAfter("migrate? [y/N]", "y\n")
-	c.TypeAfter("Migrated g00 to SQLite.", "").TypeAfter("~/.loopx/authority/sqlite-v0, outside the project", "").ExpectExit(0, "Agents can write")
+	c.TypeAfter("Migrated g00 to SQLite.", "").ExpectExit(0, "Agents can write")
+	if n := strings.Count(c.Read, "~/.loopx/authority/sqlite-v0, outside the project"); n != 1 {
+		t.Errorf("the location is shown %d times:\n%s", n, c.Read)
+	}
 	if n := strings.Count(c.Read, "? ["); n != 2 {
 		t.Errorf("%d questions:\n%s", n, c.Read)
 	}

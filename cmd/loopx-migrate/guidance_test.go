@@ -49,9 +49,10 @@ func TestResultWithoutItsFlagAndShortNameOfPostgreSQLAreCorrected(t *testing.T) 
 	}
 }
 
-func TestHelpExplainsTheAutomaticHandoffMode(t *testing.T) {
+func TestHandoffModeIsProposedAndExplainedWithoutATerminal(t *testing.T) {
 	t.Parallel()
-	help := e2e.NewEmptyHome(t).RunCLI("cutover --help").OK(t).Text
+	e2e.NewManyGoals(t, 1).RunCLI("cutover --to sqlite").Want(t, 3, "soft_claim`, since agents have taken no leases")
 
+	help := e2e.NewEmptyHome(t).RunCLI("cutover --help").OK(t).Text
 	assert.Contains(t, strings.Join(strings.Fields(help), " "), "auto is hard_lease if they have taken leases")
 }

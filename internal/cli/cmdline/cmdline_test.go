@@ -79,7 +79,7 @@ func TestMeant(t *testing.T) {
 		"cutover --execute=maybe":                "flag_value: ",
 		"cutover --to sqlite3":                   "store_url_invalid: cutover --to sqlite",
 		"cutover --to=sqlite3 --max-stall=5":     "store_url_invalid: cutover --to sqlite --max-stall 5s",
-		"cutover --to pg":                        "store_url_invalid: ",
+		"cutover --to pg":                        "store_url_invalid: cutover --to postgres",
 		"cutover sqlite":                         "stray_argument: cutover --to sqlite",
 		"cutover harbour-crane":                  "stray_argument: cutover --goal-id harbour-crane",
 		"-v":                                     "unknown_flag: --version",

@@ -42,7 +42,7 @@ func TestDisplayIsPendingOnlyWhileItLacksAChangeOfATodo_Slow(t *testing.T) {
 	r.CommitEditedHead("edited", `"status":"open"`, `"note":"later","status":"open"`)
 	require.True(t, readDisplay(r).Pending(), "not pending after a Todo changed")
 	warnings := fmt.Sprint(r.ReadHealth().Warnings)
-	assert.Contains(t, warnings, "project --confirm", "status does not suggest project")
+	assert.Contains(t, warnings, "project --goal-id demo-small --confirm", "status does not suggest project")
 	assert.NotContains(t, warnings, "next write", "status relies on LoopX, which has already failed to show a commit")
 
 	r.RunProject()

@@ -35,7 +35,7 @@ func TestQuestionForTheGoalFindsNoFaultWithTheOperatorsLogin_Slow(t *testing.T) 
 	t.Parallel()
 	m := NewServerUserInPostgreSQL(t)
 	m.connectAgents(t, m.DB.Port())
-	WriteFile(t, m.Home+"/two.json", `{"goals": [{"id": "harbour-crane"}, {"id": "harbour-pilot"}]}`)
+	WriteFile(t, m.Home+"/two.json", []byte(`{"goals": [{"id": "harbour-crane"}, {"id": "harbour-pilot"}]}`))
 
 	asked := m.underCron().Ask("--registry " + m.Home + "/two.json --runtime-root " + m.Root + " freeze")
 
