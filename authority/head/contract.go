@@ -2,7 +2,6 @@ package head
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -25,25 +24,11 @@ const (
 	ItemNative       = "todo_domain_record_v0"
 )
 
-var contractFields = strings.Fields(`
-index done text schema_version todo_id role status priority title archive_state source_section task_class
-action_kind task_domain capability_binding_ref task_repository continuation_policy removed_continuation_policy
-required_write_scopes required_capabilities target_capabilities explore_result_node_refs decision_scope
-required_decision_scopes decision_outcome decision_scope_outcomes claimed_by created_by last_actor_agent_id
-bound_agent goal_bound blocks_agent excluded_agents global_gate unblocks_todo_id resume_when
-resume_monitor_generation resume_condition resume_ready no_followup successor_todo_ids completion_continuation
-completion_recovery completion_receipt_id replan_obligation_id target_key cadence next_due_at expires_at
-watch_only last_checked_at result_hash consecutive_no_change material_change material_change_generation
-max_no_change_before_replan monitor_effect_id note evidence reason completed_at completion_turn_key
-completion_result updated_at superseded_by completion_validation_required completion_validation_sha256
-completion_validation_revision completion_validation_revision_history handoff_note
-`)
-
 // LegacyContract returns the contract of Todos that were read from Markdown, as LoopX 2.1.1 writes it. Earlier
 // releases had shorter field lists (docs/loopx-releases.md). Heads that declare one of those stay valid, but a new
 // head declares this one.
 func LegacyContract() Contract {
-	return Contract{ReadRecord: ReadRecord, Item: ItemLegacy, Fields: slices.Clone(contractFields),
+	return Contract{ReadRecord: ReadRecord, Item: ItemLegacy, Fields: listFields(newestRevision()),
 		Required: []string{"schema_version", "todo_id", "role", "status", "done", "text", "archive_state", "source_section"}}
 }
 
@@ -56,25 +41,17 @@ func NativeContract() Contract {
 	return c
 }
 
-// Fields that LoopX releases have added; each list includes all later additions. A head written before such a
-// release declares the field list without them, and stays valid.
-var (
-	fieldsSinceReceipt    = []string{"completion_receipt_id"} // LoopX 1.3.0
-	fieldsSinceResult     = []string{"completion_receipt_id", "completion_result"}
-	fieldsSinceValidation = []string{"completion_receipt_id", "completion_result", "completion_validation_revision", "completion_validation_revision_history"}
-)
-
 // differingContractFields returns the fields in which a head's contract_fields differ from the nearest list of any LoopX
 // release: first the missing fields, then the unknown ones. It returns nil for a released list, and "order" if
 // only the order differs. readRecord is the read model's schema_version; any value but DomainReadRecord counts as
 // ReadRecord.
 func differingContractFields(declared []string, readRecord string) []string {
-	full := contractFields
-	if readRecord == DomainReadRecord {
-		full = NativeContract().Fields
-	}
 	var nearest []string
-	for _, released := range [][]string{full, without(full, fieldsSinceReceipt), without(full, fieldsSinceResult), without(full, fieldsSinceValidation)} {
+	for revision := newestRevision(); revision >= 0; revision-- {
+		released := listFields(revision)
+		if readRecord == DomainReadRecord {
+			released = slices.DeleteFunc(released, isMarkdownOnly)
+		}
 		if slices.Equal(declared, released) {
 			return nil
 		}

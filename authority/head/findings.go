@@ -95,7 +95,7 @@ func (h Head) contractFindings() []Finding {
 	}
 	// A released list plus extra fields comes from a newer LoopX. The stores preserve such fields.
 	declared := canonical.Texts(model["contract_fields"])
-	added := without(declared, contractFields)
+	added := without(declared, LegacyContract().Fields)
 	if len(differingContractFields(without(declared, added), model.Text("schema_version"))) == 0 {
 		return []Finding{{Code: "contract_unknown", Record: strings.Join(added, ","), Acceptable: true,
 			Detail: "a newer LoopX declared these Todo fields; they are copied unchanged, and only that release or a later one can read the Goal"}}

@@ -1,8 +1,6 @@
 package head
 
 import (
-	"slices"
-
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
@@ -11,21 +9,9 @@ import (
 // field list that covers its Todos. A LoopX release refuses a list longer than
 // its own, and every later release accepts the shorter ones.
 func WithOldestContract(projection authority.Canonical) authority.Canonical {
-	h := Of(projection)
-	used := map[string]bool{}
-	for _, todo := range h.Todos {
-		for name := range canonical.Members(todo.Text) {
-			used[name] = true
-		}
-	}
-	for _, later := range [][]string{fieldsSinceValidation, fieldsSinceResult, fieldsSinceReceipt} {
-		if slices.ContainsFunc(later, func(name string) bool { return used[name] }) {
-			continue
-		}
-		model := canonical.MapOf(h.Members["todo_read_model"])
-		model["contract_fields"] = canonical.ListOfTexts(without(contractFields, later))
-		h.Members["todo_read_model"] = model.Spell()
-		return h.Members.Spell()
-	}
-	return projection
+	m := canonical.MapOf(projection)
+	model := canonical.MapOf(m["todo_read_model"])
+	model["contract_fields"] = declareFields(m["todos"], 0)
+	m["todo_read_model"] = model.Spell()
+	return m.Spell()
 }
