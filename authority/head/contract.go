@@ -24,9 +24,8 @@ const (
 	ItemNative       = "todo_domain_record_v0"
 )
 
-// LegacyContract returns the contract of Todos that were read from Markdown, as LoopX 2.1.1 writes it. Earlier
-// releases had shorter field lists (docs/loopx-releases.md). Heads that declare one of those stay valid, but a new
-// head declares this one.
+// LegacyContract returns the contract of Todos that were read from Markdown, with every field that this program
+// knows. A head may declare the shorter list of an earlier LoopX release (docs/loopx-releases.md).
 func LegacyContract() Contract {
 	return Contract{ReadRecord: ReadRecord, Item: ItemLegacy, Fields: listFields(newestRevision()),
 		Required: []string{"schema_version", "todo_id", "role", "status", "done", "text", "archive_state", "source_section"}}

@@ -112,12 +112,11 @@ func (h Head) Spell() authority.Canonical {
 }
 
 // New builds a head in the form of LoopX's own import. todos (read from Markdown) and leases are canonical arrays,
-// both sorted by Todo id.
+// both sorted by Todo id. It declares the Todo fields of LoopX 2.1.1, and a later list only if a Todo needs it.
 func New(goal, mode string, todos, leases authority.Canonical) authority.Canonical {
-	contract := LegacyContract()
 	model := readModelFields(todos)
-	model.SetText("schema_version", contract.ReadRecord)
-	model["contract_fields"] = canonical.ListOfTexts(contract.Fields)
+	model.SetText("schema_version", ReadRecord)
+	model["contract_fields"] = declareFields(todos, importRevision)
 	m := canonical.Map{"partitions": []byte(`{"leases":null,"todos":null}`),
 		"todos": todos, "leases": leases, "todo_read_model": model.Spell()}
 	m.SetText("schema_version", Schema)

@@ -38,6 +38,10 @@ var addedFields = []addedField{
 	{revision: 3, name: "completion_receipt_id", after: "completion_recovery"},
 }
 
+// importRevision is what an import declares unless a Todo has a later field. It must never be raised: LoopX 2.1.1
+// would refuse the head, and a move that an earlier build has frozen would no longer match its recorded digest.
+const importRevision = 3
+
 func newestRevision() int { return addedFields[len(addedFields)-1].revision }
 
 // listFields returns the Todo fields of a revision, in LoopX's order.
