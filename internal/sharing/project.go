@@ -114,13 +114,7 @@ func (p *project) changesRoot() bool {
 
 // chooseRoot selects the runtime root as LoopX does, except that it ignores another user's runtime root in the registry.
 func (p *project) chooseRoot(goal, given string, around fence.Surroundings) (string, error) {
-	named := pathname.Resolve(p.registry.Root(), p.Registration.Project)
-	writtenHere := slices.ContainsFunc(p.registry.IDs(), func(id string) bool { return p.ownsEntry(p.registry.Entry(id)) })
-	switch info, err := os.Stat(named); {
-	case errors.Is(err, fs.ErrNotExist) && writtenHere && given == "" && pathname.Exists(filepath.Dir(named)): // LoopX has not made it yet
-	case err != nil, system.Foreign(named, info) && os.Geteuid() != 0, !writtenHere && (given != "" || p.otherProject(named, goal) != ""):
-		named = ""
-	}
+	named := p.findUsableRoot(goal, given)
 	switch {
 	case named != "" && given != "" && !pathname.Same(named, given):
 		return "", hold.Refuse(hold.KindRefused, "two_runtime_roots", "--runtime-root differs from the registry's common_runtime_root")
@@ -131,6 +125,27 @@ func (p *project) chooseRoot(goal, given string, around fence.Surroundings) (str
 	}
 	root, err := fence.DefaultRoot(around)
 	return pathname.Resolve(cmp.Or(root, filepath.Join(around.Home, ".loopx")), ""), err
+}
+
+// findUsableRoot returns the runtime root that the registry names, or "" if that has to be ignored.
+func (p *project) findUsableRoot(goal, given string) string {
+	named := pathname.Resolve(p.registry.Root(), p.Registration.Project)
+	isOwn := func(id string) bool { return p.ownsEntry(p.registry.Entry(id)) }
+	writtenHere := slices.ContainsFunc(p.registry.IDs(), isOwn)
+	info, err := os.Stat(named)
+	isNotMadeYet := errors.Is(err, fs.ErrNotExist) && pathname.Exists(filepath.Dir(named))
+	isOfAnotherUser := err == nil && system.Foreign(named, info) && os.Geteuid() != 0
+	switch {
+	case isNotMadeYet && writtenHere && given == "": // LoopX will make it
+		return named
+	case err != nil, isOfAnotherUser:
+		return ""
+	case writtenHere:
+		return named
+	case given != "", p.otherProject(named, goal) != "":
+		return ""
+	}
+	return named
 }
 
 // otherProject returns another project folder that has the Goal in the given runtime root, or "". A deleted project
