@@ -147,7 +147,9 @@ func (c Checker) dryRunAndCheckTurn(ctx context.Context, write, read runner, liv
 	}
 	asking.Wait()
 	found.passed = passed
-	if _, known := errors.AsType[noTurnError](found.noTurn); err != nil && (!known || !timedOut(err)) {
+	_, givesNoTurn := errors.AsType[noTurnError](found.noTurn)
+	isExplainedByTurn := givesNoTurn && timedOut(err) // a timeout names no cause, and the missing turn does
+	if err != nil && !isExplainedByTurn {
 		found.refused = dryRunError{err, failed}
 	}
 	return found
