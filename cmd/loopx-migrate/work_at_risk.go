@@ -25,7 +25,7 @@ func showWorkAtRiskIfUnchanged(a *answer.Answer, h cutover.Health) {
 		return
 	}
 	showWarnings(a, warnings)
-	hasNoStep := len(a.Ways) == 0 || (a.Ways[0].Argv[0] == "status" && a.Ways[0].Need == "")
+	hasNoStep := len(a.Ways) == 0 || beginsWithPlainStatus(a.Ways)
 	if h.Live || hasNoStep { // otherwise the steps make the Goal writable
 		leadToStatus(a)
 	}
@@ -64,7 +64,7 @@ func leadToStatus(a *answer.Answer, flags ...string) {
 		Argv: append([]string{"status"}, flags...),
 		Need: "read the warning before agents write again",
 	}
-	if len(a.Ways) > 0 && a.Ways[0].Argv[0] == "status" && a.Ways[0].Need == "" {
+	if beginsWithPlainStatus(a.Ways) {
 		status.Ends = a.Ways[0].Ends
 		a.Ways = a.Ways[1:]
 	}
@@ -73,4 +73,9 @@ func leadToStatus(a *answer.Answer, flags ...string) {
 	}
 	a.Idle = false
 	a.SetNext(slices.Insert(a.Ways, 0, status)...)
+}
+
+// beginsWithPlainStatus reports whether the first step is status, with nothing to do before it.
+func beginsWithPlainStatus(steps []answer.NextStep) bool {
+	return len(steps) > 0 && steps[0].Argv[0] == "status" && steps[0].Need == ""
 }
