@@ -2,7 +2,6 @@ package answer
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -155,7 +154,8 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 		}
 	}
 	if through := result.Facts["copied_through"]; r.Follow && fact.HasCopied(result.Facts) {
-		a.Sentence = fmt.Sprintf("Stopped. The copy is verified through commit %s, %s behind the source. Run the same command to continue.", through, rest["behind"])
+		a.Sentence = "Stopped copying " + cmp.Or(l.Goal, "the Goal") + ". The copy is verified through commit " + through +
+			", " + rest["behind"] + " behind the source. Run the same command to continue."
 	}
 	if result.Status == "replayed" {
 		a.Sentence = r.Command + " was already executed on " + cmp.Or(l.Goal, "the Goal") +

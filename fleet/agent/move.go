@@ -165,7 +165,7 @@ func (a *agent) preview(ctx context.Context, g goal, item fleet.Item, plan fleet
 		answer, line := a.previewWithNeededPlanFlags(ctx, program, slices.Concat(words, more, flags), item, plan.Limits)
 		if answer.Exit == int(hold.KindUnreachable) && a.destination(item, plan) != "" {
 			answer.Sentence += "; check the target with loopx-migrate pg doctor: " +
-				"a new database needs loopx-migrate pg install --store-format v1"
+				"a new database needs loopx-migrate pg install --store-format v1 --confirm"
 		}
 		if l := answer.Facts.LoopX; !withoutLoopX && l.Status == "not_checked" && l.Version == "" && g.Run(ctx, "status").Facts.Health.Code == noLoopX {
 			answer.Facts.Holds = append(answer.Standing(), hold.Hold{Code: noLoopX, Record: a.host, Acceptable: true, Detail: noLoopXDetail})

@@ -107,8 +107,8 @@ func (s *Report) Notes(configured string) (notes []cutover.Note) {
 }
 
 // InstallCommand returns the command that installs the schema in a server. It names the server unless --postgres does.
-func InstallCommand(url, configured string) string {
-	line := cmdline.New("pg install", cmdline.On("confirm"))
+func InstallCommand(url, configured string, options ...cmdline.Option) string {
+	line := cmdline.New("pg install", options...).With(cmdline.On("confirm"))
 	if url != configured {
 		line = line.With(cmdline.Separate("postgres", url))
 	}
@@ -117,7 +117,7 @@ func InstallCommand(url, configured string) string {
 
 // InstallV1Command is InstallCommand for format v1.
 func InstallV1Command(url, configured string) string {
-	return InstallCommand(url, configured) + " --store-format v1"
+	return InstallCommand(url, configured, cmdline.Separate("store-format", "v1"))
 }
 
 // FormatToInstall returns the format that pg install must be given to repair the failed checks, or "" if it needs none.

@@ -91,7 +91,7 @@ var (
 	}
 	Empty = Cause{
 		What:      "this PostgreSQL database has no LoopX tables",
-		Remedy:    "check the database's name in the URL; loopx-migrate pg install --store-format v1 prepares a new one",
+		Remedy:    "check the database's name in the URL; loopx-migrate pg install --store-format v1 --confirm prepares a new one",
 		Condition: NoSchema,
 	}
 	BadCertificate = Cause{
@@ -215,13 +215,13 @@ var causesBySQLState = map[string]Cause{
 	"3D000": noDatabase,
 	"42501": {
 		What: "PostgreSQL denies this role a privilege",
-		Remedy: "as the owner of the database and its tables, run loopx-migrate pg install with " +
+		Remedy: "as the owner of the database and its tables, run loopx-migrate pg install --confirm with " +
 			"--operator-role for a role that migrates, or --runtime-role for one of agents",
 		Condition: Login,
 	},
 	"428C9": {
 		What:   "a generated column was added to LoopX's tables, and the installed functions cannot fill it",
-		Remedy: "as the owner of the tables, run loopx-migrate pg install",
+		Remedy: "as the owner of the tables, run loopx-migrate pg install --confirm",
 	},
 	"53100": ServerDiskFull,
 	"53300": tooManyConnections,

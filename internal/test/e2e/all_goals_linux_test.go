@@ -25,7 +25,7 @@ func TestCase207CommandForAllGoalsNamesWorkAtRisk(t *testing.T) {
 	user.Sh(`sed -i 's/^- \[ \]/- [ ] Order more rye\n&/' ` + bakeryStateFile)
 
 	for _, command := range commands {
-		user.RunCLI(command).Want(t, 0, "bakery: work_outside_authority", "read the warning")
+		user.RunCLI(command).Want(t, 0, "bakery: work_outside_authority", "Read the warning")
 		answer := user.RunJSON(strings.Fields("loopx-migrate --output json " + command)...).OK(t)
 		assert.Len(t, answer.At("warnings"), 1, command)
 		user.Run(answer.Next(t)...).Want(t, 6, "work_outside_authority")

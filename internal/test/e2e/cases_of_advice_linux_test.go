@@ -85,7 +85,7 @@ func TestOnlyAFileThatNoRegistryKnowsIsCalledUnlisted(t *testing.T) {
 	for name, screen := range map[string]string{
 		"the project":          bakery.Sh("loopx-migrate status && loopx-migrate status --all"),
 		"a copy of its file":   bakery.Sh("cd ../worktree && loopx-migrate status && loopx-migrate goals"),
-		"a mistyped id":        garden.Expect("loopx-migrate status --goal-id bakry", 3, "--goal-id=bakery"),
+		"a mistyped id":        garden.Expect("loopx-migrate status --goal-id bakry", 3, "--goal-id bakery"),
 		"the file of an id":    bakery.Expect("loopx-migrate status --goal-id x --state-file "+bakeryStateFile, 3),
 		"a named registry":     garden.Sh("loopx-migrate status --all --registry ../bakery/.loopx/registry.json"),
 		"a malformed registry": garden.Shell("echo '{' > ~/.loopx/registry.global.json; loopx-migrate status").Text,

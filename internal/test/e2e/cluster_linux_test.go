@@ -27,7 +27,7 @@ func TestAdviceOnAClusterKeepsToItsPrimary_Slow(t *testing.T) {
 
 	t.Log("the first host has become a standby")
 	first.Redirect(standby)
-	m.Shell("loopx-migrate status").Want(t, 6, "if a failover is under way, wait", "without target_session_attrs").
+	m.Shell("loopx-migrate status").Want(t, 6, "If a failover is under way, wait", "without target_session_attrs").
 		WantAbsent(t, "promote")
 
 	t.Log("the advice is recorded for the Goal and the hook, which keep their protection")

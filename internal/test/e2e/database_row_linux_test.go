@@ -26,17 +26,17 @@ func TestPreviewsAndResultsNameTheDatabase_Slow(t *testing.T) {
 		return screen
 	}
 
-	expectRows(m, freezeForAcme+" --yes", 2)
+	expectRows(m, freezeForAcme+" --yes", 1)
 	for _, command := range []string{"import", "compare", promoteAnyway} {
 		assert.NotContains(t, m.Ask(command).Text, database, "JSON has the row")
-		expectRows(m.withoutURL(), command+" --yes", 2)
+		expectRows(m.withoutURL(), command+" --yes", 1)
 	}
 	assert.NotContains(t, m.Ask("rollback").Text, database, "JSON has the row")
 	rolledBack := expectRows(m.withoutURL(), "rollback --max-stall 5m --yes", 1)
 	assert.Contains(t, rolledBack, "From the PostgreSQL database "+database, "the result must say that the Goal has left")
 	expectRows(m, "cutover --to sqlite --max-stall 5m --yes", 0)
-	expectRows(m, freezeForAcme+" --yes", 2)
-	expectRows(m, "abort --yes", 2)
+	expectRows(m, freezeForAcme+" --yes", 1)
+	expectRows(m, "abort --yes", 1)
 	expectRows(m, "cutover --all --to postgres --tenant acme"+waiveAndMove, 2)
 }
 

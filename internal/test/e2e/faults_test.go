@@ -99,7 +99,7 @@ func gaveUp(t *testing.T, goal ready, spec string, finish bool) {
 	case status.Exit != 0 && status.Exit != 6:
 		t.Errorf("%s: status exits with %d\n%s%s", spec, status.Exit, status.Stdout, status.Stderr)
 	}
-	published := strings.Contains(status.Stdout, "authority     sqlite")
+	published := strings.Contains(status.Unwrapped(), "Authority Store sqlite")
 	if finish || published {
 		RunJSON(t, 0, goal.line...)
 		if got := RunJSON(t, 0, WithArgs(goal.g, "status")...); got.Status != "promoted" {
@@ -125,7 +125,7 @@ func TestCase73DiskFullAndFailedSync_Slow(t *testing.T) {
 		this := goal.copy(t)
 		got := StartWithFaults(clitest.Local(t).With(fmt.Sprintf("LM_FAULT=error:%d:%s", n, errno)), this.line...).Wait()
 		status := Run(t, WithArgs(this.g, "status", "--details")...)
-		if frozen := strings.Contains(status.Stdout, "phase        frozen"); got.Exit == 0 && !frozen {
+		if frozen := strings.Contains(status.Unwrapped(), "Phase frozen"); got.Exit == 0 && !frozen {
 			t.Errorf("%s at effect %d: exit 0 and the goal is not frozen\n%s", errno, n, status.Stdout)
 		}
 		again := Run(t, this.line...)

@@ -93,7 +93,7 @@ func TestAllSaysBlockedOnlyIfAYesDoesNotHelp(t *testing.T) {
 	l.RunCLI(MigrateAll+" --yes --output json").Want(t, 3).WantMatch(t, `"blocked": 1`, `"status": "blocked"`)
 	l.RunCLI(MigrateAll+" --yes").Want(t, 3).
 		WantMatch(t, "an answer is needed for 1 Goal", "1 unconfirmed, 2 skipped",
-			`cutover .*--all.* --accept.metadata_key_unknown .*--reason.'?THE REASON'\n`)
+			`cutover .*--all.* --accept.metadata_key_unknown .*--reason.'?THE REASON' --confirm\n`)
 	l.editState(1, "handoff_mode: legacy", "handoff_mode: loose")
 	l.RunCLI(MigrateAll+" --yes").Want(t, 3).
 		WantMatch(t, `g01 .* blocked\n`,

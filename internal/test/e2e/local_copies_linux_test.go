@@ -366,7 +366,7 @@ func TestCopyOfAllGoalsTakesOneFormAndPreviewsIt(t *testing.T) {
 	m.RunCLI(follow+"/g00.sqlite --yes").Want(t, 2, "must name a folder")
 	m.RunCLI(follow+"/missing").Want(t, 0, "does not exist")
 	m.RunCLI(follow+"/missing --yes").Want(t, 3, "folder_missing")
-	m.RunCLI(follow).Want(t, 0, "g00, and each", "--yes").WantAbsent(t, "g01")
+	m.RunCLI(follow).Want(t, 0, "g00, and each", "--confirm").WantAbsent(t, "g01")
 	ManyGoals{m.Host}.AtTerminal(follow+" --confirm").TypeAfter("[y/N]", "n\n").ExpectExit(3, "did not confirm")
 	entries, err := os.ReadDir(m.folder())
 	require.NoError(t, err)

@@ -71,7 +71,7 @@ func TestMarkdownFilesBesideAnotherRootsStoreAreBackedUp(t *testing.T) {
 	user.Expect("loopx-migrate export --hand-over --to backup:../away.tar.gz --yes", 3, "two_runtime_roots")
 
 	advice := user.Shell("loopx-migrate status").Want(t, 6).Unwrapped()
-	marks := regexp.MustCompile(`move away (\S+) and (\S+)`).FindStringSubmatch(advice)
+	marks := regexp.MustCompile(`move away (\S+) and (\S+)\. Then`).FindStringSubmatch(advice)
 	require.NotNil(t, marks, "status does not say how to dismiss the copy: %s", advice)
 	user.Expect("rm "+marks[1]+" "+marks[2]+" && loopx-migrate status", 0, "LIVE on the Markdown files")
 }

@@ -316,7 +316,7 @@ func TestTwoServersAreNotGivenUpTogether(t *testing.T) {
 
 	m.RunCLI("restore "+m.folder()+" --all --yes"+giveUpServer).Want(t, 2, "different databases")
 	m.RunCLI("status --all").Want(t, 7, ".sqlite").WantAbsent(t, "--all --accept").
-		WantMatch(t, "gives up "+m.DB.Name+" at .*, for g00\n", "\n  or\n")
+		WantMatch(t, "gives up "+m.DB.Name+" at .*, for g00\n", "\nOr make sure that the server is gone")
 	m.RunCLI("--goal-id g01 restore "+m.folder()).Want(t, 3).WantMatch(t, "Database +"+second.DB.Name+" at ")
 }
 
@@ -326,7 +326,7 @@ func TestStatusOfAllGoalsLeadsFromDamageToTheRestore(t *testing.T) {
 	m.DB.Exec(t, "DELETE FROM loopx_control_plane.authority_commits WHERE goal_id = 'g00' AND cursor = 1")
 	m.RunCLI("export --all --yes --to backup:"+m.folder()).Want(t, 3, "g00")
 
-	screen := m.RunCLI("status --all").Want(t, 6, "first stop the agents, and make sure that no backup is newer")
+	screen := m.RunCLI("status --all").Want(t, 6, "Stop the agents, and make sure that no backup is newer")
 
 	assert.Contains(t, m.Ask("status --all").Next(t), m.fileOf("g00"))
 	m.Sh(findAcceptingCommand(t, screen))

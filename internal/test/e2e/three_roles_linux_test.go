@@ -10,7 +10,7 @@ func TestImportRefusesTheAgentsRoleBeforeItBegins_Slow(t *testing.T) {
 	t.Parallel()
 	m := NewServerUser(t)
 	asAgents := " --postgres '" + loopbackURL(m.connectAgents(t, m.DB.Port()), m.DB.Port(), m.DB.Name) + "'"
-	m.Sh("loopx-migrate freeze --to postgres --tenant acme --yes")
+	m.Sh("loopx-migrate " + freezeForAcme + " --yes")
 
 	m.Expect("loopx-migrate import"+asAgents, 3, "is not an operator")
 	m.Expect("loopx-migrate import --yes"+asAgents, 3, "is not an operator", "Nothing was changed")

@@ -40,7 +40,7 @@ func TestRestoreLeavesADamagedServer(t *testing.T) {
 	neighbour.CommitTo(t, "first")
 	user.DB.Exec(t, editLastCommit)
 
-	user.RunCLI("rollback").WantMatch(t, `\n  loopx-migrate restore BACKUP\n`)
+	user.RunCLI("rollback").WantMatch(t, `\n  loopx-migrate restore BACKUP --confirm\n`)
 	user.RunCLI("rollback --accept server_lost:t1 --reason damaged --yes").WantAbsent(t, "Gave up")
 	user.RunCLI(restoreNightly+" --yes").
 		Want(t, 3, "at least 2 commits lost", "--accept server_lost:t1", "its store is damaged").
