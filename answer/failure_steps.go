@@ -48,7 +48,7 @@ func (l Lines) listStepsForPeople(a *Answer) []NextStep {
 	for _, step := range steps {
 		if !step.isVerbatim {
 			step.Argv = l.adaptCommandForPeople(step.Argv)
-		} else if l.canAsk(step.line()) && !step.line().Has("yes") {
+		} else if step.Need != "" && l.canAsk(step.line()) && !step.line().Has("yes") {
 			step.Argv = withConfirm(step.line()).Argv()
 		}
 		if reason.Of(a.Refusal.Reason).NeedsNewPreview && step.line().Has("yes") {

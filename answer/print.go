@@ -65,6 +65,20 @@ func (p Printer) RenderStatus(a *Answer, now time.Time) []string {
 	return a.Night.Screen(now, commands, screen.WantColor(a.Color, screen.Terminal(p.Stdout)))
 }
 
+// formatResult returns an answer's sentence, followed by whether agents can work.
+func (p Printer) formatResult(a *Answer) string {
+	verdict := a.sayWhetherAgentsCanWork()
+	both := strings.TrimSpace(cmp.Or(a.Headline, a.Sentence) + " " + verdict)
+	switch {
+	case a.Headline != "":
+		return screen.Wrap(both, screen.Width)
+	case screen.Terminal(p.Stdout), len(both) <= screen.Width:
+		return screen.Prose(p.Stdout, both)
+	}
+	// In a pipe the sentence is not wrapped, so that it can be searched for.
+	return strings.TrimSpace(screen.Prose(p.Stdout, a.Sentence) + "\n" + screen.Wrap(verdict, screen.Width))
+}
+
 // writeStdoutText writes the part of a text answer that goes to standard output. The next command
 // comes last.
 func (p Printer) writeStdoutText(out *bytes.Buffer, a *Answer) error {
@@ -83,18 +97,12 @@ func (p Printer) writeStdoutText(out *bytes.Buffer, a *Answer) error {
 		}
 	}
 	summarize := (a.Refusal == nil || a.isStatusOfSeveralGoals()) && a.Night == nil
-	sentence, verdict := cmp.Or(a.Headline, a.Sentence), a.sayWhetherAgentsCanWork()
-	result := strings.TrimSpace(sentence + " " + verdict)
-	if !terminal && len(result) > screen.Width { // a pipe gets the sentence unbroken
-		result = strings.TrimSpace(sentence + "\n" + screen.Wrap(verdict, screen.Width))
-	}
+	result := p.formatResult(a)
 	switch {
 	case a.Headline != "" && !summarize:
 		fmt.Fprintln(out, screen.Wrap(a.Headline, screen.Width))
-	case a.Headline != "":
-		fmt.Fprintln(out, screen.Wrap(result, screen.Width))
-	case summarize && a.sentenceFirst:
-		fmt.Fprintln(out, screen.Prose(p.Stdout, result))
+	case a.Headline != "", summarize && a.sentenceFirst:
+		fmt.Fprintln(out, result)
 	}
 	tables, color := a.tablesToPrint(), screen.WantColor(a.Color, terminal)
 	var afterwords []screen.Table
@@ -108,7 +116,7 @@ func (p Printer) writeStdoutText(out *bytes.Buffer, a *Answer) error {
 		if out.Len() > 0 {
 			out.WriteByte('\n')
 		}
-		fmt.Fprintln(out, screen.Prose(p.Stdout, result))
+		fmt.Fprintln(out, result)
 	}
 	p.writeNextSteps(out, a)
 	return screen.Tables(out, afterwords, p.Stdout, color)
