@@ -28,6 +28,9 @@ func (u user) runPrintedCommands(screen string) {
 		u.T.Fatalf("want a command in\n%s", screen)
 	}
 	for _, command := range commands {
+		if strings.Contains(command[1], "backup:FOLDER") { // every move from Markdown recommends it
+			continue
+		}
 		output := u.Sh(strings.NewReplacer("DIGEST", digest, "--confirm", "--yes").Replace(command[1]))
 		if found := planDigest.FindStringSubmatch(output); found != nil {
 			digest = found[1]
@@ -46,6 +49,16 @@ func TestPrintedCommandsRepairATodoBesideAClaimedOne(t *testing.T) {
 	m.runPrintedCommands(m.Sh(strings.Replace(move, "soft_claim", "hard_lease", 1)))
 	m.requireTurn()
 	m.Expect("loopx handoff-mode show"+onShop, 0, "hard_lease")
+}
+
+func TestAbortIsNotCalledFreeIfLoopXCannotWriteAfterwards(t *testing.T) {
+	t.Parallel()
+	const cost = "stay in the Markdown files, which LoopX 2.1.1 cannot write"
+	m, move := turnCondition{inMarkdown: true}.prepare(t)
+
+	m.Shell(strings.Replace(move, "cutover", "freeze", 1)).Want(t, 0, cost).WantAbsent(t, "loses nothing")
+	m.Shell("loopx-migrate status").Want(t, 6, cost).WantAbsent(t, "loses nothing")
+	m.Expect("loopx-migrate status --loopx $old", 6, "stay in the Markdown files, which loses nothing")
 }
 
 func TestPrintedCommandsGiveTheTurnBack_Slow(t *testing.T) {

@@ -22,16 +22,16 @@ func TestStatusNamesTheProgramThatTheHookKeepsAfterAShimIsSwitched(t *testing.T)
 	}
 	earlier := install("1")
 	c.Sh("loopx-migrate hook --yes")
-	c.Shell("loopx-migrate status").OK(t).WantAbsent(t, "hook --yes")
+	c.Shell("loopx-migrate status").OK(t).WantAbsent(t, "hook --confirm")
 	const readHook = "cat ~/.local/state/loopx-migrate/plain/* | sha256sum"
 	files := c.Sh(readHook)
 
 	later := install("2")
 
 	for _, status := range []string{"status --strict", "status --all --strict"} {
-		c.Expect("loopx-migrate "+status, 0, earlier, later, "loopx-migrate hook --yes")
+		c.Expect("loopx-migrate "+status, 0, earlier, later, "loopx-migrate hook --confirm")
 	}
 	require.Equal(t, files, c.Sh(readHook), "status has changed the hook")
 	c.Sh("loopx-migrate hook --yes && rm " + earlier + " && " + agentWrite())
-	c.Shell("loopx-migrate status").OK(t).WantAbsent(t, "hook --yes")
+	c.Shell("loopx-migrate status").OK(t).WantAbsent(t, "hook --confirm")
 }

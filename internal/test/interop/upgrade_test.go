@@ -106,11 +106,11 @@ func TestStatusLeadsFromTheGatewayOfAnEarlierRelease_Slow(t *testing.T) {
 
 			c.installProgram(program(t, built))
 			for _, status := range []string{"status", "status --strict", "status --all", "status --all --strict"} {
-				c.Expect("loopx-migrate "+status, 0, "loopx-migrate hook --yes")
+				c.Expect("loopx-migrate "+status, 0, "loopx-migrate hook --confirm")
 			}
 			require.Equal(t, files, c.Sh(readHook), "status has changed the hook")
 			c.Sh("loopx-migrate hook --yes && " + agentWrite())
-			c.Shell("loopx-migrate status --all").OK(t).WantAbsent(t, "hook --yes")
+			c.Shell("loopx-migrate status --all").OK(t).WantAbsent(t, "hook --confirm")
 
 			gateways := c.listGateways()
 			c.Sh(earlier + " status && " + agentWrite() + " && loopx-migrate status && " + agentWrite())
