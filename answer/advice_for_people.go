@@ -45,8 +45,8 @@ func withConfirm(next cmdline.Line) cmdline.Line {
 	return next.Without("yes", "confirm").With(cmdline.On("confirm"))
 }
 
-// needsReading reports whether a repeated command guesses a Goal, a target or a file, or gives something up. The operator
-// must read those in a preview.
+// needsReading reports whether a repeated command guesses a Goal, a target or a file, or gives something up. The
+// operator must read those in a preview.
 func (l Lines) needsReading(next cmdline.Line) bool {
 	guessesGoal := next.Has("goal-id") && !l.typed().Has("all")
 	guessesFile := !slices.Equal(next.ForPeople().Words, l.typed().ForPeople().Words)

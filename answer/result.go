@@ -129,7 +129,8 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 		rest["this_runtime_root"] = name
 	}
 	if fact.HasLeftCopyBehind(rest) {
-		rest["left_behind"] = "the unfinished copy in " + authority.Kind(rest["left_behind"]).Called() + ", which could not be set aside"
+		rest["left_behind"] = "the unfinished copy in " + authority.Kind(rest["left_behind"]).Called() +
+			", which could not be set aside"
 	}
 	a.Sentence = l.describeFinishedMigrationStep(r.Command, result.Phase, rest)
 	var done screen.Table
@@ -166,7 +167,8 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 		done.Add(note.Label, note.Text)
 	}
 	if details {
-		done.Rows = append(done.Rows, screen.Pairs("", "Migration", result.MigrationID, "Operation", result.OperationID).Rows...)
+		ids := screen.Pairs("", "Migration", result.MigrationID, "Operation", result.OperationID)
+		done.Rows = append(done.Rows, ids.Rows...)
 	} else if result.MigrationID != "" || r.Command == cutover.CommandImport {
 		maps.DeleteFunc(rest, func(name, _ string) bool { return slices.Contains(detailFacts, name) })
 	}

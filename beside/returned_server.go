@@ -212,7 +212,8 @@ func (a *adoption) planClosingReturnedServer(ctx context.Context, server reconci
 	a.addNote("Compared", compared.String())
 	if compared.OnlyServer > 0 && server.CheckCanContinue(a.snap.Manifest, a.observed.Observation, status.State) == nil {
 		a.addNote("Warning", "the Goal continues without the server's work; to continue with the server instead, now or later, run "+
-			screen.GoalCommand(ctx, a.flow.Place.GoalID(), "adopt --confirm", "--to", server.Ref.Server, "--tenant", server.Tenant))
+			screen.GoalCommand(ctx, a.flow.Place.GoalID(), "adopt --confirm", "--to", server.Ref.Server, "--tenant",
+				server.Tenant))
 	}
 	return ctx.Err()
 }

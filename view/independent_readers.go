@@ -22,7 +22,8 @@ func Witness(verdicts []evidence.CheckVerdict, found []evidence.Planted, notChec
 			differences.Mark(true, v.Check, Difference(d))
 		}
 	}
-	planted := screen.Table{Title: "Differences planted in copies", Head: []string{"planted", "arm", "at", "found by", "field"}}
+	planted := screen.Table{Title: "Differences planted in copies",
+		Head: []string{"planted", "arm", "at", "found by", "field"}}
 	for _, p := range found {
 		by := p.FoundBy
 		if !p.Found {

@@ -26,7 +26,7 @@ func TestEachOfferedCommandStandsBelowItsPurpose_Slow(t *testing.T) {
 	assert.Contains(t, screenOf(0, "--output=table plan spring --to sqlite"),
 		"\n\nTo see the plan:\n  loopx-fleet --output table plan spring\n")
 	assert.Contains(t, screenOf(0, "--output=json plan spring"), `"next":["loopx-fleet --output=json plan spring"]`)
-	assert.Contains(t, screenOf(2, "strat spring --execute"), "\n\nTry:\n  loopx-fleet start spring --execute\n")
+	assert.Contains(t, screenOf(2, "statr spring --execute"), "\n\nTry:\n  loopx-fleet start spring --execute\n")
 
 	agents.Say(t, fleet.Progress{State: fleet.Held, Findings: []fleet.Finding{{Code: "handoff_mode_unsaid"}}}, all)
 	assert.Contains(t, screenOf(3, "start spring"), `

@@ -148,7 +148,8 @@ func TestAllMovesTheEnclosingProjectAndNamesTheRest_Slow(t *testing.T) {
 	inside, _ := unlistedProject(l, 1)
 	unlistedProject(l, 2)
 	unlistedProject(l, 0) // it is listed as well
-	const other = `Not included\n +g02: the machine's registry does not list it\n\nTo do the same for g02:\n +loopx-migrate (.*?)(?: --confirm)?\n`
+	const other = `Not included\n +g02: the machine's registry does not list it\n\n` +
+		`To do the same for g02:\n +loopx-migrate (.*?)(?: --confirm)?\n`
 	root := filepath.Join(l.Home, ".loopx")
 	combinedIn(l, inside).RunCLI("status --all --runtime-root", root).
 		Want(t, 0, "of 3 Goals").WantAbsent(t, "Not included")

@@ -32,7 +32,8 @@ func TestListLeadsToTheGoalsWhoseAgentsAreStopped(t *testing.T) {
 	l.RunCLI("--goal-id g00 " + cutoverToJournal).OK(t)
 	l.Write(0, "soft_claim", "Ship it", "Typed later")
 	screen, exit, _ := withLoopX2(l, "")
-	for _, want := range []string{"Agents can work on 1 of 3 Goals.", "g01, g02: LoopX 2.1.1 only reads", "g00: the Markdown files hold work", " cutover --to sqlite --goal-id g01 "} {
+	for _, want := range []string{"Agents can work on 1 of 3 Goals.", "g01, g02: LoopX 2.1.1 only reads",
+		"g00: the Markdown files hold work", " cutover --to sqlite --goal-id g01 "} {
 		if exit != 6 || !strings.Contains(screen, want) || strings.Contains(screen, "failed") {
 			t.Fatalf("exit %d, and no %q in\n%s", exit, want, screen)
 		}

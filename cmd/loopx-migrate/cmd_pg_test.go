@@ -140,7 +140,8 @@ func knowsWhoDidIt(t *testing.T, c *e2e.ServerCase, dir string) {
 			t.Errorf("%+v", d)
 		}
 	}
-	if table := e2e.Run(t, server, "--tenant=t1", "--goal-id=other", "pg", "trail"); table.Exit != 0 || !strings.Contains(table.Stdout, "0 commands") {
+	if table := e2e.Run(t, server, "--tenant=t1", "--goal-id=other", "pg", "trail"); table.Exit != 0 ||
+		!strings.Contains(table.Stdout, "0 commands") {
 		t.Errorf("exit %d\n%s%s", table.Exit, table.Stdout, table.Stderr)
 	}
 }

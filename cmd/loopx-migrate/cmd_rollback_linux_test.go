@@ -11,7 +11,8 @@ func TestRollbackOfAnUnfinishedMoveAbortsOnlyAfterAsking(t *testing.T) {
 	t.Parallel()
 	l := e2e.NewManyGoals(t, 1)
 	l.RunCLI("freeze --to sqlite --yes" + noQuestions).OK(t)
-	l.RunCLI("rollback --yes").Want(t, 3).WantMatch(t, "has not moved", `loses nothing:\n  loopx-migrate abort --confirm\n$`)
+	l.RunCLI("rollback --yes").Want(t, 3).WantMatch(t, "has not moved",
+		`loses nothing:\n  loopx-migrate abort --confirm\n$`)
 	l.AtTerminal("rollback --confirm").TypeAfter("Abort the move of g00", "").TypeAfter("[y/N]", "n\n").ExpectExit(3, "not_confirmed")
 	l.RunCLI("status").Want(t, 6, "FROZEN")
 	l.AtTerminal("rollback --confirm").TypeAfter("[y/N]", "y\n").ExpectExit(0, "Aborted the move")

@@ -48,12 +48,14 @@ func TestMarkdownGoalMovesWithTwoQuestions(t *testing.T) {
 	l, dir, registry := inProject(t, "legacy/small") // an old LoopX wrote it last
 	place := filepath.Join(dir, "runtime", "authority", "sqlite-v0")
 	l.RunCLI("cutover --to sqlite"+registry).Want(t, 3).
-		WantMatch(t, "Todo sections are erased", "Location +"+regexp.QuoteMeta(place), `cutover --to sqlite --registry \S+ --confirm\n$`)
+		WantMatch(t, "Todo sections are erased", "Location +"+regexp.QuoteMeta(place),
+			`cutover --to sqlite --registry \S+ --confirm\n$`)
 
 	l = e2e.NewManyGoals(t, 1)
 	lock := `{"schema_version": "file_lock_holder_v0", "pid": 4242, "released_at": "2026-12-01T16:00:00Z"}`
 	e2e.WriteFile(t, l.StateFile(0)+".lock", []byte(lock))
-	c := l.AtTerminal(confirmOne).TypeAfter("Todo sections are erased", "").TypeAfter("Enter: soft_claim", "\n").TypeAfter("last wrote to g00", "").TypeAfter("migrate? [y/N]", "y\n")
+	c := l.AtTerminal(confirmOne).TypeAfter("Todo sections are erased", "").TypeAfter("Enter: soft_claim", "\n").
+		TypeAfter("last wrote to g00", "").TypeAfter("migrate? [y/N]", "y\n")
 	c.TypeAfter("Migrated g00 to SQLite.", "").ExpectExit(0, "Agents can write")
 	if n := strings.Count(c.Read, "~/.loopx/authority/sqlite-v0, outside the project"); n != 1 {
 		t.Errorf("the location is shown %d times:\n%s", n, c.Read)
@@ -121,7 +123,8 @@ func TestConfirmAllAsksOncePerKind(t *testing.T) {
 	t.Parallel()
 	l := e2e.NewManyGoals(t, 3)
 	l.Write(1, "legacy", e2e.UnknownKey)
-	l.AtTerminal(confirmOne+" --all").TypeAfter("migrate, as soft_claim", "").TypeAfter("Todo sections are erased", "").TypeAfter("Handoff mode?", "2\n").
+	l.AtTerminal(confirmOne+" --all").TypeAfter("migrate, as soft_claim", "").TypeAfter("Todo sections are erased", "").
+		TypeAfter("Handoff mode?", "2\n").
 		TypeAfter("For g01:", "n\n").TypeAfter("migrate, as hard_lease", "").TypeAfter("they are stopped, and migrate 2 Goals?", "y\n").ExpectExit(3, "2 done, 1 unconfirmed")
 }
 

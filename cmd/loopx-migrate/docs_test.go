@@ -69,7 +69,8 @@ func TestManualTasks_Slow(t *testing.T) {
 		{"goal-file-v1", "", "JSON journal", []string{"command-line.md#All Goals at once"}},
 		{"goal-file-v1", "", "SQLite", []string{"migrate.md#Step by step"}},
 		{"goal-file-v1", "", "SQLite", []string{"migration-reference.md#Following a live Goal"}},
-		{"goal-file-v1", " --accept needs_service_runtime --accept rehearsal_missing --reason test", "PostgreSQL", []string{"postgresql.md#Migrate a Goal", "hook.md#Run a command"}},
+		{"goal-file-v1", " --accept needs_service_runtime --accept rehearsal_missing --reason test", "PostgreSQL",
+			[]string{"postgresql.md#Migrate a Goal", "hook.md#Run a command"}},
 		{"legacy/small", legacyAnswers, "SQLite", []string{"migrate-legacy.md"}},
 	} {
 		t.Run(filepath.Base(task.sections[0]), func(t *testing.T) {

@@ -69,13 +69,14 @@ func TestProjectIsFoundFromASubfolder(t *testing.T) {
 
 func TestAdviceNeverAttests(t *testing.T) {
 	t.Parallel()
+	const answered = "cutover --to sqlite --writers-stopped --handoff-mode soft_claim"
 	l := e2e.NewManyGoals(t, 1)
 	for command, want := range map[string]string{
 		"cutover --to sqlite":                                        "cutover --to sqlite --confirm",
 		"cutover --to sqlite --yes":                                  "cutover --to sqlite --confirm",
 		"freeze --to sqlite --handoff-mode hard_lease":               "freeze --to sqlite --handoff-mode hard_lease --confirm",
-		"cutover --to sqlite --writers-stopped --details":            "cutover --to sqlite --writers-stopped --handoff-mode soft_claim --confirm",
-		"cutover --to sqlite --writers-stopped --max-stall 5m --yes": "cutover --to sqlite --writers-stopped --handoff-mode soft_claim --max-stall 5m --yes",
+		"cutover --to sqlite --writers-stopped --details":            answered + " --confirm",
+		"cutover --to sqlite --writers-stopped --max-stall 5m --yes": answered + " --max-stall 5m --yes",
 	} {
 		combinedIn(l, l.Home).RunCLI(command).Want(t, 3).WantMatch(t, "\n  loopx-migrate "+want+"\n$")
 	}

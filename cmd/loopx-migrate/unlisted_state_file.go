@@ -103,7 +103,8 @@ func (e *env) adviseOnUnlistedFile(file discovery.UnlistedFile) string {
 	onGoal, inRoot := "--goal-id="+file.GoalID, "--runtime-root="+file.Root
 	switch {
 	case file.HasStore:
-		return "run " + cmdline.Split([]string{onGoal, inRoot, "status"}).InSentence() + ", since this machine has a store with that id"
+		return "run " + cmdline.Split([]string{onGoal, inRoot, "status"}).InSentence() +
+			", since this machine has a store with that id"
 	case file.ShowsStore:
 		return "the file only displays a store: `restore` a backup here, or `join` the machine that has the Goal"
 	}

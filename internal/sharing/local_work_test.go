@@ -56,7 +56,8 @@ func TestAProjectOfAnotherServiceMustLeaveFirst(t *testing.T) {
 	j := &joinRun{f: emptyFlow(t)}
 	j.oldLink.Alias, j.oldLink.Address, j.oldLink.Pin = alias, old.Listener.Addr().String(), authority.DigestOf([]byte("old"))
 	j.description.Glance.Identity = "postgresql:ffffffffffffffffffffffffffffffff"
-	if err := j.refuseUnsharedWork(t.Context(), gateway.Work{}); reasonOf(err) != "goal_is_here" || !strings.Contains(hold.AsRefusal(err).Remedy, "leave --goal-id") {
+	if err := j.refuseUnsharedWork(t.Context(), gateway.Work{}); reasonOf(err) != "goal_is_here" ||
+		!strings.Contains(hold.AsRefusal(err).Remedy, "leave --goal-id") {
 		t.Errorf("got %v", err)
 	}
 	j.seen.Mark = "a commit that the new service has"

@@ -124,10 +124,12 @@ func (d *Dialog) printSeparateCommands(s *Command, p preparation) {
 	}
 	d.printCommands("To go step by step:", append(steps, preparedMove)...)
 	if p.rehearses && !move.Has("require-rehearsal") {
-		d.printCommands("Or if you can do without a rehearsal, fill in your reason. Then, to migrate:", accepting(move, hold.RehearsalMissing))
+		d.printCommands("Or if you can do without a rehearsal, fill in your reason. Then, to migrate:",
+			accepting(move, hold.RehearsalMissing))
 	}
 	if p.hookSetup.hasSteps() {
-		d.printCommands("Or if agents run under exec, fill in your reason. Then, to migrate:", accepting(move, serversetup.NeedsHook))
+		d.printCommands("Or if agents run under exec, fill in your reason. Then, to migrate:",
+			accepting(move, serversetup.NeedsHook))
 	}
 	d.printLine("")
 }

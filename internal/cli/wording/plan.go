@@ -35,7 +35,8 @@ func Title(p cutover.Plan) string {
 
 // Effects returns what a preview without its numbered steps says of them. The other rows of a move say it all.
 func Effects(p cutover.Plan) (notes []cutover.Note) {
-	unpromoted := []manifest.Phase{manifest.PhasePlanned, manifest.PhaseFrozen, manifest.PhaseImported, manifest.PhaseVerified}
+	unpromoted := []manifest.Phase{manifest.PhasePlanned, manifest.PhaseFrozen, manifest.PhaseImported,
+		manifest.PhaseVerified}
 	cancelsMove := p.Command == cutover.CommandAbort && p.Source.Kind != "" && slices.Contains(unpromoted, p.Phase)
 	switch {
 	case Stepwise(p), p.Command == cutover.CommandCompare:

@@ -41,7 +41,8 @@ func TestCase32RuntimeRootByAnotherName(t *testing.T) {
 			args = append(args, "--runtime-root="+root)
 		}
 		out := RunOn(clitest.Local(t).In(dir), args...).Want(t, 6).Stdout // nobody may write
-		_, about, _ := strings.Cut(out, "\nAuthority")                    // above stand the lines to paste, with the root as it was typed
+		// above stand the lines to paste, with the root as it was typed
+		_, about, _ := strings.Cut(out, "\nAuthority")
 		if first == "" {
 			first = about
 		}

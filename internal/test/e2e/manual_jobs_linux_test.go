@@ -20,9 +20,11 @@ var manualJourneys = map[string]struct {
 	steps  []string
 	endsIn string
 }{
-	"one command": {[]string{"migrate.md#In one command", "migrate.md#Afterwards", "rollback.md#After a finished migration"}, "file"},
+	"one command": {[]string{"migrate.md#In one command", "migrate.md#Afterwards",
+		"rollback.md#After a finished migration"}, "file"},
 	"live stages": {[]string{"migrate.md#Step by step while agents work", "migrate.md#Afterwards"}, "sqlite"},
-	"stages":      {[]string{"rehearsal.md#Run a rehearsal", "migrate.md#Step by step", "migrate.md#Afterwards"}, "sqlite"},
+	"stages": {[]string{"rehearsal.md#Run a rehearsal", "migrate.md#Step by step", "migrate.md#Afterwards"},
+		"sqlite"},
 	"stages to PostgreSQL": {[]string{installTables, "migrate.md#Step by step to PostgreSQL", "migrate.md#Afterwards"},
 		"postgresql"},
 	"rehearsed cutover": {[]string{"rehearsal.md#Rehearse a move to PostgreSQL"}, "postgresql"},

@@ -37,9 +37,12 @@ func TestAMoveSaysWhatTheServerAndTheHookLack_Slow(t *testing.T) {
 	const move = "cutover --to postgres --writers-stopped --handoff-mode soft_claim"
 	const accepted = move + " --tenant shop --accept needs_service_runtime --accept rehearsal_missing --owner ann --reason test"
 	line := fmt.Sprintf("127.0.0.1:%d:%s:%s:", db.Port(), db.Name, role)
-	says(2, move+" --yes", []string{"--tenant NAME", "pg install --store-format v1 --confirm", "rehearse --arms postgresql", "hook --confirm", line + "PASSWORD", "full_page_writes"}, nil)
-	says(2, move, []string{"--tenant NAME", "pg install --store-format v1 --confirm", "rehearse --arms postgresql", "hook --confirm"}, []string{"full_page_writes"})
-	says(2, fmt.Sprintf("cutover --to postgres://127.0.0.1:%d/other", db.Port()), []string{"pg install --store-format v1 --postgres "}, nil)
+	says(2, move+" --yes", []string{"--tenant NAME", "pg install --store-format v1 --confirm",
+		"rehearse --arms postgresql", "hook --confirm", line + "PASSWORD", "full_page_writes"}, nil)
+	says(2, move, []string{"--tenant NAME", "pg install --store-format v1 --confirm", "rehearse --arms postgresql",
+		"hook --confirm"}, []string{"full_page_writes"})
+	says(2, fmt.Sprintf("cutover --to postgres://127.0.0.1:%d/other", db.Port()),
+		[]string{"pg install --store-format v1 --postgres "}, nil)
 	says(3, accepted+" --yes", []string{"(loopx_migrate_not_installed)", "prepare the database:\n  loopx-migrate pg install --store-format v1 --tenant shop"}, []string{"rehearse", "42P01"})
 	says(0, "pg install --yes", []string{"is done"}, nil)
 	// Neither variable reaches the hook.

@@ -298,7 +298,8 @@ assert delete_stopped_goal(**goal)["ok"]' && rm -r .loopx`
 	for _, goal := range goals[:4] {
 		assert.NoFileExists(t, filepath.Join(owner.Home, goal.id, ".loopx", "registry.json"))
 	}
-	own := regexp.MustCompile("`(loopx-migrate restore [^`]*--goal-id store[^`]*) --confirm`").FindStringSubmatch(screen.Text)
+	own := regexp.MustCompile("`(loopx-migrate restore [^`]*--goal-id store[^`]*) --confirm`").
+		FindStringSubmatch(screen.Text)
 	require.NotNil(t, own, "%s", screen)
 	owner.Sh("cd store && " + own[1] + " --yes && loopx todo add --goal-id store --role agent --text Back")
 
