@@ -117,7 +117,7 @@ func healthExplainsMissingCheck(result cutover.Result) bool {
 // detailFacts are the facts of a migration step that text output shows only with --details.
 var detailFacts = []string{
 	"store_identity", "fence_id", "logical_digest", "archive_sha256", "predicted_stall_ms", "probe", "quarantine",
-	"cursor", "copied_through", "archive",
+	"cursor", "copied_through", "source_cursor", "archive",
 }
 
 func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, details bool) {
@@ -157,6 +157,7 @@ func (l Lines) addOutcome(a *Answer, r cutover.Request, result cutover.Result, d
 	if through := result.Facts["copied_through"]; r.Follow && fact.HasCopied(result.Facts) {
 		a.Sentence = "Stopped copying " + cmp.Or(l.Goal, "the Goal") + ". The copy is verified through commit " + through +
 			", " + rest["behind"] + " behind the source. Run the same command to continue."
+		delete(rest, "behind")
 	}
 	if result.Status == "replayed" {
 		a.Sentence = r.Command + " was already executed on " + cmp.Or(l.Goal, "the Goal") +

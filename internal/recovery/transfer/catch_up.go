@@ -151,7 +151,7 @@ func (x *restore) noteIfUnfitForServer(row authority.Row) {
 
 func (x *restore) describeCatchUp() {
 	end := x.here.server.End()
-	x.addNote("History", fmt.Sprintf("stays in PostgreSQL, which gets back %s after cursor %s",
+	x.addNote("History", fmt.Sprintf("stays in PostgreSQL, which gets back %s after commit %s",
 		screen.Count(x.history.End.Cursor-end, "commit"), end))
 }
 

@@ -295,7 +295,7 @@ func TestLocalCopyKeepsTheRecordOfALoss(t *testing.T) {
 	g.agent.CommitTo(t, "of another host")
 	g.agent.CommitTo(t, "beyond the seen cursor")
 
-	g.RunCLI(copyOnce).Want(t, 0, "through cursor 30")
+	g.RunCLI(copyOnce).Want(t, 0, "through commit 30")
 
 	assert.Equal(t, evidence, g.readSeen())
 }
@@ -307,7 +307,7 @@ func TestCommitsOfAPossibleCloneAreNotRecordedAsSeen(t *testing.T) {
 	before := g.readSeen()
 	bringBack := g.loseServer()
 
-	g.With("LOOPX_MIGRATE_POSTGRES="+clone.URL(g.role, 0)).RunCLI(copyOnce).Want(t, 0, "through cursor 29")
+	g.With("LOOPX_MIGRATE_POSTGRES="+clone.URL(g.role, 0)).RunCLI(copyOnce).Want(t, 0, "through commit 29")
 
 	assert.Equal(t, before, g.readSeen())
 	bringBack()
@@ -334,7 +334,7 @@ func TestLocalCopyNeedsOnlyTheAgentsPassword(t *testing.T) {
 	PointHookAt(t, g.Host, g.agent.URLForRole(runtime))
 	g.Sh("umask 077 && echo '*:*:*:" + runtime + ":" + g.DB.Password() + "' >~/.pgpass")
 
-	service.RunCLI(copyOnce).Want(t, 0, "through cursor 28")
+	service.RunCLI(copyOnce).Want(t, 0, "through commit 28")
 }
 
 func TestLocalCopyWithTheHooksLoginWaitsThroughAnOutage_Slow(t *testing.T) {

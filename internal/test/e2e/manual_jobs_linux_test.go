@@ -95,8 +95,9 @@ func requireLinesInOrder(t *testing.T, shown, printed string) {
 	normalize := func(text string) string {
 		return strings.Join(strings.Fields(quantity.ReplaceAllString(text, "N")), " ")
 	}
-	skipped := regexp.MustCompile(`^(\.\.\.|  Location |  LoopX |  Undoes |Agents can work)`)
-	rest := normalize(strings.Replace(printed, "passed without LoopX.", "passed.", 1))
+	skipped := regexp.MustCompile(`^(\.\.\.|  Location |  LoopX |  Undoes )`)
+	withLoopX := strings.NewReplacer("passed without LoopX.", "passed.", "Agents can write to", "Agents can work on")
+	rest := withLoopX.Replace(normalize(printed))
 	for line := range strings.Lines(shown) {
 		if !skipped.MatchString(line) {
 			_, after, found := strings.Cut(rest, normalize(line))

@@ -9,14 +9,15 @@ import (
 func TestImportRefusesTheAgentsRoleBeforeItBegins_Slow(t *testing.T) {
 	t.Parallel()
 	m := NewServerUser(t)
-	asAgents := " --postgres '" + loopbackURL(m.connectAgents(t, m.DB.Port()), m.DB.Port(), m.DB.Name) + "'"
+	agentsURL := loopbackURL(m.connectAgents(t, m.DB.Port()), m.DB.Port(), m.DB.Name)
+	agent := m.With("LOOPX_MIGRATE_POSTGRES="+agentsURL, "PGPASSWORD="+agentsPassword)
 	m.Sh("loopx-migrate " + freezeForAcme + " --yes")
 
-	m.Expect("loopx-migrate import"+asAgents, 3, "is not an operator")
-	m.Expect("loopx-migrate import --yes"+asAgents, 3, "is not an operator", "Nothing was changed")
+	agent.Expect("loopx-migrate import", 3, "is not an operator")
+	agent.Expect("loopx-migrate import --yes", 3, "is not an operator", "Nothing was changed")
 
 	m.Expect("loopx-migrate import --yes", 0, "Copied")
-	m.Expect("loopx-migrate compare --yes"+asAgents, 0, "match") // it only reads the server
+	agent.Expect("loopx-migrate compare --yes", 0, "match") // it only reads the server
 }
 
 func TestInstallationNamesItsRoleAndLeadsToTheOwner(t *testing.T) {
