@@ -38,8 +38,11 @@ func (l Lines) adaptCommandForPeople(argv []string) []string {
 
 // canAsk reports whether --confirm can be added to a command.
 func (l Lines) canAsk(next cmdline.Line) bool {
-	return !next.Has("execute", "left") && l.TakesConfirm != nil && l.TakesConfirm(next.Words)
+	return !next.Has("execute", "left") && !readsPipe(next) && l.TakesConfirm != nil && l.TakesConfirm(next.Words)
 }
+
+// readsPipe reports whether a command's file comes from standard input, which then cannot carry answers.
+func readsPipe(command cmdline.Line) bool { return slices.Contains(command.Argv(), "-") }
 
 func withConfirm(next cmdline.Line) cmdline.Line {
 	return next.Without("yes", "confirm").With(cmdline.On("confirm"))
@@ -61,7 +64,7 @@ func (l Lines) spellOffer(a *Answer, argv []string) string {
 	if len(l.Words) == 0 { // the correction of a mistyped command keeps its spelling
 		return screen.Shell(l.nextCommand(a, argv))
 	}
-	return cmdline.Split(slices.Concat(l.globalsOfNext(a), argv)).Offer(l.Program...)
+	return cmdline.Split(slices.Concat(l.globalsOfNext(a, argv), argv)).Offer(l.Program...)
 }
 
 // withStoreNamesForPeople replaces the stored names of kinds by the manual's, unless the operator has typed them.

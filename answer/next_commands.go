@@ -62,19 +62,21 @@ func (l Lines) nextCommand(a *Answer, arguments []string) []string {
 	if a.Alone {
 		return slices.Concat(l.Program, arguments)
 	}
-	l.Globals = l.globalsOfNext(a)
+	l.Globals = l.globalsOfNext(a, arguments)
 	return l.Line(arguments)
 }
 
-// globalsOfNext returns the typed global flags that an answer's next commands repeat.
-func (l Lines) globalsOfNext(a *Answer) []string {
-	switch {
-	case a.Alone:
+// globalsOfNext returns the typed global flags that a next command repeats, which are those that it does not set.
+func (l Lines) globalsOfNext(a *Answer, next []string) []string {
+	if a.Alone {
 		return nil
-	case a.Refusal != nil && a.Refusal.Reason == "timeout":
-		return withLongerTimeout(cmdline.Split(l.Globals)).Argv()
 	}
-	return l.Globals
+	own := cmdline.Line{Globals: cmdline.Split(next).Globals}
+	globals := cmdline.Split(l.Globals).WithoutFunc(func(o cmdline.Option) bool { return own.Has(o.Name) })
+	if a.Refusal != nil && a.Refusal.Reason == "timeout" {
+		globals = withLongerTimeout(globals)
+	}
+	return globals.Argv()
 }
 
 // withLongerTimeout returns the global flags with a --timeout that has room for the command that exceeded it.

@@ -132,7 +132,8 @@ func (a *Answer) isStatusOfSeveralGoals() bool {
 // writeNextSteps ends a successful answer with its next steps.
 func (p Printer) writeNextSteps(out *bytes.Buffer, a *Answer) {
 	// An agent may have a terminal, and asks for the command with --details.
-	isForProgram := !screen.Terminal(p.Stdout) || p.Lines.typed().Has("details", "operation-id")
+	typed := p.Lines.typed()
+	isForProgram := !screen.Terminal(p.Stdout) || typed.Has("details", "operation-id") || readsPipe(typed)
 	if isForProgram && a.Status == Preview && cmdline.Split(a.Next).Has("execute") {
 		execute := p.Lines.nextCommand(a, p.Lines.withStoreNamesForPeople(cmdline.Split(a.Next)).Argv())
 		fmt.Fprintf(out, "To execute it, add --confirm, or run the command below.\n\nnext:\n  %s\n", screen.Shell(execute))

@@ -15,6 +15,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture/backuptest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -41,6 +42,25 @@ func TestConfirmThereAndBack(t *testing.T) {
 func inProject(t *testing.T, name string) (l e2e.ManyGoals, dir, registry string) {
 	dir = fixture.Copy(t, name)
 	return e2e.NewEmptyHome(t), dir, " --registry " + filepath.Join(dir, "project", ".loopx", "registry.json")
+}
+
+func TestPreviewOfAnExportSaysWhetherItIsABackup(t *testing.T) {
+	t.Parallel()
+	l := e2e.NewManyGoals(t, 1)
+	l.RunCLI(e2e.MigrateAll + " --yes").OK(t)
+
+	l.AtTerminal("export --to backup:g00.tar.gz").ExpectExit(0, "To write a backup:")
+	l.AtTerminal("export --to archive:g00.jsonl").ExpectExit(0, "To copy the history:")
+}
+
+func TestPreviewOfARestoreFromAPipeOffersNoQuestions(t *testing.T) {
+	t.Parallel()
+	h := newBackupHome(t)
+	h.put("state.md", string(backuptest.State))
+	restore := h.Command("sh", "-c", "cat ../state.md | loopx-migrate restore - --goal-id shop "+
+		"--accept commands_in_backup --reason mine")
+
+	e2e.StartAtTerminal(t, restore).ExpectExit(0, "--execute")
 }
 
 func TestMarkdownGoalMovesWithTwoQuestions(t *testing.T) {

@@ -49,6 +49,16 @@ func TestResultWithoutItsFlagAndShortNameOfPostgreSQLAreCorrected(t *testing.T) 
 	}
 }
 
+func TestOfferedCommandNamesItsGoalOnce(t *testing.T) {
+	t.Parallel()
+	user := e2e.NewManyGoals(t, 2)
+
+	next := user.RunCLI("goals --goal-id g01 --output json").Next(t)
+
+	assert.Equal(t, 1, strings.Count(strings.Join(next, " "), "--goal-id"), next)
+	user.RunCLI("goals --goal-id g01").WantMatch(t, `\n  loopx-migrate status --goal-id g0\d\n`)
+}
+
 func TestHandoffModeIsProposedAndExplainedWithoutATerminal(t *testing.T) {
 	t.Parallel()
 	e2e.NewManyGoals(t, 1).RunCLI("cutover --to sqlite").Want(t, 3, "soft_claim`, since agents have taken no leases")

@@ -2,6 +2,7 @@ package wording
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -102,6 +103,9 @@ func Purpose(command cmdline.Line, ends authority.Kind) string {
 		return "restore a backup" + ending(" to ")
 	case cutover.CommandResume:
 		return "finish it" + ending(", with the Goal in ")
+	}
+	if kind, _, hasKind := strings.Cut(command.Value("to"), ":"); name == "export" && hasKind && kind != "backup" {
+		return "copy the history" // without prose, agents and run history
 	}
 	for _, option := range command.Options {
 		if purpose := purposes[name+" --"+option.Name]; purpose != "" {

@@ -97,7 +97,7 @@ func (p promotion) matchResult(kind string, given *item, digest authority.Digest
 		had.Detail = "the promotion was interrupted, and did not record whether it had one"
 		unused = "the promotion is not known to have used it"
 	case given != nil:
-		had.Detail = "the promotion was made without one; the next row is only attached"
+		had.Detail = "the promotion was made without one; the one in this report is only attached"
 	}
 	if given == nil {
 		return []item{had}
