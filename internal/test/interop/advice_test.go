@@ -54,9 +54,11 @@ func TestPrintedCommandsRepairATodoBesideAClaimedOne(t *testing.T) {
 func TestAbortIsNotCalledFreeIfLoopXCannotWriteAfterwards(t *testing.T) {
 	t.Parallel()
 	const cost = "stay in the Markdown files, which LoopX 2.1.1 cannot write"
-	m, move := turnCondition{inMarkdown: true}.prepare(t)
+	m, _ := turnCondition{inMarkdown: true}.prepare(t)
 
-	m.Shell(strings.Replace(move, "cutover", "freeze", 1)).Want(t, 0, cost).WantAbsent(t, "loses nothing")
+	frozen := m.Shell("loopx-migrate freeze --to sqlite --writers-stopped --handoff-mode soft_claim --yes")
+
+	frozen.Want(t, 0, cost).WantAbsent(t, "loses nothing")
 	m.Shell("loopx-migrate status").Want(t, 6, cost).WantAbsent(t, "loses nothing")
 	m.Expect("loopx-migrate status --loopx $old", 6, "stay in the Markdown files, which loses nothing")
 }

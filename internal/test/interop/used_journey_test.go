@@ -66,6 +66,17 @@ type journey struct {
 	inferredClasses     []change            // by the last move from Markdown
 }
 
+// countOpenTodos shows whether a seed has more than the 12 of a role that LoopX reads from Markdown.
+func (j *journey) countOpenTodos() int {
+	byRole := map[any]int{}
+	for _, listed := range todosOf(j.T, j.ask("todo", "list")) {
+		if todo, _ := listed.(map[string]any); todo["status"] == "open" {
+			byRole[todo["role"]]++
+		}
+	}
+	return max(byRole["agent"], byRole["user"])
+}
+
 func (j *journey) travel() {
 	j.typeTriggers()
 	j.keepHome("used")
@@ -80,6 +91,7 @@ func (j *journey) travel() {
 		j.Env = append(j.Env, "PGPASSWORD="+j.server.Password())
 	}
 	j.install(j.judgeRelease, j.judge)
+	j.T.Logf("open Todos: %d", j.countOpenTodos())
 	if j.seed%2 == 0 && !j.isPromoted() {
 		j.undoAfter(j.rehearseHiddenGate)
 	}
