@@ -28,9 +28,6 @@ func OpenDatabaseHolds(ctx context.Context, g *Goal, m *manifest.Manifest, live 
 	}
 	database := old.defaultLocationRef(AccessReadOnly).Path
 	last := system.DatabaseUsers(database)
-	if len(last) == 0 {
-		return nil
-	}
 	ofLoopX := system.LoopXProcesses()
 	stay := slices.DeleteFunc(slices.Clone(last), func(pid int) bool { return slices.Contains(ofLoopX, pid) })
 	for until := time.Now().Add(gracePeriod); len(stay) > 0 && time.Now().Before(until); {

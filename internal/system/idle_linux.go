@@ -8,12 +8,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Processes lists the visible processes whose arguments match. Each argument ends in a NUL.
-func Processes(match func(args []byte) bool) (pids []int) {
+// LoopXProcesses returns the ids of LoopX's background processes, which read and write the stores for agents. It
+// excludes those that loopx-migrate starts for its own checks.
+func LoopXProcesses() (pids []int) {
 	entries, _ := os.ReadDir("/proc") // without /proc, no process is visible
 	for _, entry := range entries {
 		if pid, err := strconv.Atoi(entry.Name()); err == nil {
-			if args, err := os.ReadFile("/proc/" + entry.Name() + "/cmdline"); err == nil && match(args) {
+			args, _ := os.ReadFile("/proc/" + entry.Name() + "/cmdline") // the process may have ended
+			if bytes.Contains(args, []byte("effect_runtime_server.ts\x00--info\x00")) &&
+				!bytes.Contains(args, []byte("loopx-migrate-loopx-")) {
 				pids = append(pids, pid)
 			}
 		}

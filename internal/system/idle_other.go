@@ -2,8 +2,8 @@
 
 package system
 
-// Processes returns nil: listing processes needs Linux's /proc.
-func Processes(func(args []byte) bool) []int { return nil }
+// LoopXProcesses returns nil: listing processes needs Linux's /proc.
+func LoopXProcesses() []int { return nil }
 
 // Idle returns true: the threads of other processes cannot be inspected here.
 func Idle(int) bool { return true }
