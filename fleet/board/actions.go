@@ -66,7 +66,8 @@ func (s *actionPreview) describe(ctx context.Context, l *ledger.Ledger, action s
 	if err != nil {
 		return err
 	}
-	s.Terms = slices.Concat([][2]string{{"target", plan.Target}, {"Goals left", cmp.Or(Summary(found.States), "none")}}, Terms(plan, found.Accepted))
+	s.Terms = [][2]string{{"target", nameStore(plan.Target)}, {"Goals left", cmp.Or(Summary(found.States), "none")}}
+	s.Terms = append(s.Terms, Terms(plan, found.Accepted)...)
 	s.Fields["digest"] = plan.Digest
 	if action == "approve" || action == "start" {
 		if s.Changes, err = control.RehearsedChanges(ctx, l, s.Plan); err != nil {

@@ -200,6 +200,20 @@ func TestASilentAgentsGoalsAreUnknown(t *testing.T) {
 	}
 }
 
+func TestBoardNamesStoresAndReasonsInWords(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.drafted(t)
+	w.DB.Exec(t, "UPDATE loopx_fleet.goal SET authority = 'legacy', agents_can_work = 'no', "+
+		"problem = 'legacy_read_only_in_loopx_2_1' WHERE host = 'east'")
+
+	_, page := w.signedIn(t, ledgertest.Viewer).get("/")
+
+	require.Contains(t, page, "<td>Markdown files</td>")
+	require.Contains(t, page, `<option value="legacy">Markdown files</option>`)
+	require.Regexp(t, `LoopX[^<]+ \(legacy_read_only_in_loopx_2_1\)`, page)
+}
+
 func TestBannerCountsOnlyGoalsThatTheListShowsAsUnknown(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

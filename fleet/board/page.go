@@ -15,9 +15,11 @@ import (
 
 	"github.com/riverqueue/river/rivertype"
 
+	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fleet"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 )
 
 var (
@@ -33,12 +35,24 @@ var (
 var templates = template.Must(template.New("page").Funcs(template.FuncMap{
 	"ago": formatAge, "clock": formatTime, "day": formatDate, "ms": formatMillis, "bytes": Size, "count": formatCount, "word": fleet.Word[fleet.State], "sentence": asSentence,
 	"terms":   Terms,
+	"store":   nameStore,
+	"explain": explainCode,
 	"listOf":  listURL,
 	"file":    fleet.EvidenceFile,
 	"line":    func(words []string) string { return screen.Shell(append([]string{"loopx-fleet"}, words...)) },
 	"overdue": func(at, then time.Time) bool { return since(at, then) >= frozenAlarmAfter },
 	"short":   func(seal string) string { return seal[:min(len(seal), 16)] },
 }).Parse(pageText))
+
+func nameStore(kind string) string { return strings.TrimPrefix(authority.Kind(kind).Called(), "the ") }
+
+// explainCode returns a reason code alone if it is unknown, as that of a later agent can be.
+func explainCode(code string) string {
+	if entry, isKnown := reason.Lookup(code); isKnown {
+		return screen.Coded(entry.Meaning, code)
+	}
+	return code
+}
 
 // basePage is the data that every page has.
 type basePage struct {
@@ -232,6 +246,8 @@ func newFilterField(name, label string, values []string, value string) filterFie
 		text := fleet.Word(v)
 		if name == "sort" {
 			text = "by " + v
+		} else if name == "authority" {
+			text = nameStore(v)
 		}
 		c.Options = append(c.Options, option{v, text, v == value})
 	}
