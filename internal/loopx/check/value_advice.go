@@ -66,6 +66,7 @@ func DescribePlaceholders(commands []string) string {
 		{"=SCOPE", "Repeat the flag for every scope that is to stay, without a comma, semicolon or bar"},
 		{"=COMMAND", "Add a validation's label and timeout again, if it has them"},
 		{"=REVISION", "REVISION is the provider_revision that LoopX's todo list then prints in JSON"},
+		{"monitor-poll", "LoopX refuses monitor-poll while a gate stops its agent, so answer such a gate first"},
 		{"--next-agent-todo", "The successor of a superseded Todo lacks its note, scopes and validation; set them again"},
 	} {
 		if strings.Contains(all, hint[0]) {

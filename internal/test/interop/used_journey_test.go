@@ -69,7 +69,8 @@ type journey struct {
 // countOpenTodos shows whether a seed has more than the 12 of a role that LoopX reads from Markdown.
 func (j *journey) countOpenTodos() int {
 	byRole := map[any]int{}
-	for _, listed := range todosOf(j.T, j.ask("todo", "list")) {
+	todos, _ := j.ask("todo", "list").At("todos").([]any)
+	for _, listed := range todos {
 		if todo, _ := listed.(map[string]any); todo["status"] == "open" {
 			byRole[todo["role"]]++
 		}
@@ -90,8 +91,8 @@ func (j *journey) travel() {
 		j.server = newSharedServer(j.T, []string{"v0", "v1"}[j.seed%2])
 		j.Env = append(j.Env, "PGPASSWORD="+j.server.Password())
 	}
-	j.install(j.judgeRelease, j.judge)
 	j.T.Logf("open Todos: %d", j.countOpenTodos())
+	j.install(j.judgeRelease, j.judge)
 	if j.seed%2 == 0 && !j.isPromoted() {
 		j.undoAfter(j.rehearseHiddenGate)
 	}

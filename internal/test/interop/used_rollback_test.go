@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
@@ -39,7 +41,13 @@ func (u *usedGoal) runRepairs(text string) int {
 			repair = strings.Replace(repair, "REVISION", u.readRevision(), 1)
 		}
 		repair = regexp.MustCompile(`=(TEXT|VALUE)`).ReplaceAllString(repair, u.unique("=tidy-"))
-		u.ask(strings.Fields(values.Replace(repair))[1:]...).OK(u.T)
+		a := u.ask(strings.Fields(values.Replace(repair))[1:]...)
+		if a.Exit != 0 && a.Str("before", "state") == "operator_gate" {
+			require.Contains(u.T, strings.Join(strings.Fields(text), " "), "answer such a gate first")
+			u.repairAwaitsGate = true
+			continue
+		}
+		a.OK(u.T)
 	}
 	return len(done)
 }
@@ -50,7 +58,7 @@ func (j *journey) checkStrictStatus() {
 	follow := func() {
 		for range actionsInStore {
 			a := j.migrate("status", "--strict", "--no-loopx-check")
-			if a.Exit == 0 || a.Str("facts", "health", "agents_can_work") != "yes" {
+			if a.Exit == 0 || a.Str("facts", "health", "agents_can_work") != "yes" || j.repairAwaitsGate {
 				return
 			}
 			if strings.Contains(a.Text, "the agent that holds its lease") {
