@@ -40,8 +40,6 @@ type usedGoal struct {
 	drawsTriggers         bool     // for its texts and notes
 	awaitsPromotion       bool     // by LoopX
 	serial                int      // makes texts and keys unique
-	// repairAwaitsGate is set once a gate has refused a printed command, as its advice foretold.
-	repairAwaitsGate bool
 }
 
 type heldLease struct{ owner, key, version string }

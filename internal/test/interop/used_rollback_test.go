@@ -41,15 +41,32 @@ func (u *usedGoal) runRepairs(text string) int {
 			repair = strings.Replace(repair, "REVISION", u.readRevision(), 1)
 		}
 		repair = regexp.MustCompile(`=(TEXT|VALUE)`).ReplaceAllString(repair, u.unique("=tidy-"))
-		a := u.ask(strings.Fields(values.Replace(repair))[1:]...)
+		words := strings.Fields(values.Replace(repair))[1:]
+		a := u.ask(words...)
 		if a.Exit != 0 && a.Str("before", "state") == "operator_gate" {
 			require.Contains(u.T, strings.Join(strings.Fields(text), " "), "answer such a gate first")
-			u.repairAwaitsGate = true
-			continue
+			u.answerGates()
+			a = u.ask(words...)
 		}
 		a.OK(u.T)
 	}
 	return len(done)
+}
+
+// answerGates approves each open gate, as whichever agent LoopX allows to.
+func (u *usedGoal) answerGates() {
+	for _, listed := range u.ask("todo", "list").OK(u.T).At("todos").([]any) {
+		gate := clitest.Result{Fields: listed.(map[string]any)}
+		if gate.Str("task_class") != "user_gate" || gate.Str("status") == "done" {
+			continue
+		}
+		for _, agent := range u.agents {
+			if u.ask("todo", "complete", "--todo-id", gate.Str("todo_id"), "--agent-id", agent, "--evidence", "Decided",
+				"--decision-outcome", "approve", "--no-follow-up").Exit == 0 {
+				break
+			}
+		}
+	}
 }
 
 // checkStrictStatus requires that the commands which status prints make a healthy Goal pass --strict. They are undone,
@@ -58,7 +75,7 @@ func (j *journey) checkStrictStatus() {
 	follow := func() {
 		for range actionsInStore {
 			a := j.migrate("status", "--strict", "--no-loopx-check")
-			if a.Exit == 0 || a.Str("facts", "health", "agents_can_work") != "yes" || j.repairAwaitsGate {
+			if a.Exit == 0 || a.Str("facts", "health", "agents_can_work") != "yes" {
 				return
 			}
 			if strings.Contains(a.Text, "the agent that holds its lease") {
