@@ -155,7 +155,7 @@ var administrations = []struct {
 		s.withPasswordOf(s.ownerRole).Sh(fmt.Sprintf(load, original.Program("pg_dump"),
 			original.DSN(pgtest.Admin), original.Program("psql"), strings.TrimPrefix(s.as(s.ownerRole), " --postgres ")))
 		s.spare.Exec(t, "ALTER DATABASE "+original.Name+" RENAME TO retired", "CREATE DATABASE "+original.Name)
-		s.Expect("loopx-migrate pg doctor"+s.as(s.operatorRole), 7, "pg install with --operator-role")
+		s.Expect("loopx-migrate pg doctor"+s.as(s.operatorRole), 7, "pg install --confirm with --operator-role")
 		s.install(s.withRoles())
 		s.Expect("loopx-migrate adopt --all --yes"+s.as(s.operatorRole), 5, "pg install --same-database")
 		s.install(" --same-database")
