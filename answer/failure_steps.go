@@ -7,7 +7,6 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/view"
@@ -21,7 +20,7 @@ func (p Printer) describeRemedyAndSteps(a *Answer) string {
 	if remedy := p.Lines.remedyBesideSteps(a, steps); remedy != "" && !commandsAreRemedy {
 		text = screen.Prose(p.Stderr, screen.Clean(view.Sentence(remedy))) + "\n"
 	}
-	var offers []wording.Offer
+	var offers []screen.Offer
 	for i, step := range steps {
 		if i > 0 && strings.HasPrefix(steps[i-1].Need, step.Need) || i > 1 && step.Need == steps[0].Need {
 			step.Need = "" // the remedy is said once
@@ -31,7 +30,7 @@ func (p Printer) describeRemedyAndSteps(a *Answer) string {
 		offer.Follows = !isAlternative
 		offers = append(offers, offer)
 	}
-	return text + formatOffers(p.Stderr, offers)
+	return text + screen.FormatOffers(p.Stderr, offers)
 }
 
 // isPreparation reports whether the step is a command that the next one builds on.
@@ -121,7 +120,7 @@ func (l Lines) remedyBesideSteps(a *Answer, steps []NextStep) string {
 }
 
 // offerAfterFailure labels a step with what must be done first, and with what its command is for.
-func (l Lines) offerAfterFailure(a *Answer, step NextStep, isAlternative bool) wording.Offer {
+func (l Lines) offerAfterFailure(a *Answer, step NextStep, isAlternative bool) screen.Offer {
 	next := step.line()
 	isCorrection := a.Refusal.Kind == hold.KindUsage || (a.Alone && l.isRepeatedBy(next))
 	condition := advice.ForAcceptance(l.listAcceptedHolds(a, step), nil).Condition

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 )
 
@@ -87,7 +88,7 @@ func withLongerTimeout(globals cmdline.Line) cmdline.Line {
 
 // listOffers returns the commands that end the screen of a success. If no action is needed, that is only the rollback
 // of a migration.
-func (l Lines) listOffers(a *Answer) (offers []wording.Offer) {
+func (l Lines) listOffers(a *Answer) (offers []screen.Offer) {
 	steps := a.Ways
 	if len(steps) == 0 {
 		steps = []NextStep{{Argv: a.Next}}
@@ -117,8 +118,8 @@ func (l Lines) listOffers(a *Answer) (offers []wording.Offer) {
 	return offers
 }
 
-func (l Lines) newOffer(a *Answer, step NextStep, purpose string) wording.Offer {
-	offer := wording.Offer{Purpose: purpose, Command: l.spellOffer(a, step.Argv), Follows: step.AfterPrevious}
+func (l Lines) newOffer(a *Answer, step NextStep, purpose string) screen.Offer {
+	offer := screen.Offer{Purpose: purpose, Command: l.spellOffer(a, step.Argv), Follows: step.AfterPrevious}
 	if !step.AfterPrevious {
 		offer.Need = step.Need
 	}

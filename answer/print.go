@@ -12,7 +12,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/view"
 )
@@ -142,17 +141,12 @@ func (p Printer) writeNextSteps(out *bytes.Buffer, a *Answer) {
 	offers := p.Lines.listOffers(a)
 	if argv, offered := a.Facts["take_other_versions"].([]string); offered { // after a restore
 		take := withConfirm(cmdline.Split(argv[len(p.Lines.Program):])).Offer(p.Lines.Program...)
-		offers = append(offers, wording.Offer{Purpose: "take the other versions", Command: take, Follows: true})
+		offers = append(offers, screen.Offer{Purpose: "take the other versions", Command: take, Follows: true})
 	}
 	if len(offers) > 0 && a.Status != Preview {
 		out.WriteByte('\n')
 	}
-	out.WriteString(formatOffers(p.Stdout, offers))
-}
-
-func formatOffers(to io.Writer, offers []wording.Offer) string {
-	lines := wording.Offers(offers, func(label string) string { return screen.Prose(to, label) })
-	return strings.Join(append(lines, ""), "\n")
+	out.WriteString(screen.FormatOffers(p.Stdout, offers))
 }
 
 // sayWhetherAgentsCanWork says whether agents can work. It returns "" if the command did not

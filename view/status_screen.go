@@ -187,9 +187,9 @@ func (n StatusScreen) Screen(now time.Time, commands []string, color bool) []str
 	headline := strings.Split(screen.Wrap(state+rest, screen.Width), "\n")
 	headline[0] = screen.Paint(screen.Bold+code, state, color) + strings.TrimPrefix(headline[0], state)
 	lines := slices.Concat(headline[:1], indentLines(headline[1:]), indentLines(n.linesBelowHeadline()))
-	var offers []wording.Offer
+	var offers []screen.Offer
 	for i, w := range n.nextSteps {
-		offer := wording.Offer{Purpose: n.describeNextStep(w), Command: commands[i], Follows: w.AfterPrevious}
+		offer := screen.Offer{Purpose: n.describeNextStep(w), Command: commands[i], Follows: w.AfterPrevious}
 		if !w.AfterPrevious {
 			offer.Need = w.Need
 		}
@@ -199,7 +199,7 @@ func (n StatusScreen) Screen(now time.Time, commands []string, color bool) []str
 		return lines
 	}
 	wrap := func(label string) string { return screen.Wrap(label, screen.Width) }
-	return slices.Concat(lines, []string{""}, wording.Offers(offers, wrap))
+	return slices.Concat(lines, []string{""}, screen.Offers(offers, wrap))
 }
 
 func indentLines(lines []string) []string {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/answer"
@@ -17,7 +16,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
 	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
@@ -32,8 +30,8 @@ type restoreBatch struct {
 	projects       map[*goalRow]transfer.Project
 	withoutProject []*goalRow // Goals whose project folder was not found
 	remarks        screen.Table
-	followUps      []wording.Offer // commands to run afterwards
-	needsAdoption  bool            // some Goal's database has a new address or identity
+	followUps      []screen.Offer // commands to run afterwards
+	needsAdoption  bool           // some Goal's database has a new address or identity
 }
 
 // RestoreSource is what a file or a folder has of one Goal. Its Choice has only the id if there is no backup.
@@ -214,8 +212,8 @@ func (r *restoreBatch) adviseAdoption(a *answer.Answer, isComplete bool) {
 }
 
 // newOffer labels a command that is no alternative to the others.
-func (r *restoreBatch) newOffer(need, purpose string, line cmdline.Line) wording.Offer {
-	return wording.Offer{Need: need, Purpose: purpose, Command: line.Offer(r.Program...), Follows: true}
+func (r *restoreBatch) newOffer(need, purpose string, line cmdline.Line) screen.Offer {
+	return screen.Offer{Need: need, Purpose: purpose, Command: line.Offer(r.Program...), Follows: true}
 }
 
 // singleRestoreCommand returns the command that restores only this Goal, with --confirm.
@@ -290,7 +288,7 @@ func (r *restoreBatch) summarize(a *answer.Answer) error {
 	a.Warnings = r.warnings
 	defer r.warnOfSkippedGoals(a) // after the next command is chosen
 	troubled := slices.Concat(r.rowsWithStatus(goalFailed), r.rowsShownAs(goalBlocked))
-	var offers []wording.Offer
+	var offers []screen.Offer
 	for _, row := range r.withoutProject {
 		need := "go to the project that was at " + cmp.Or(r.projects[row].Old, "an unknown path")
 		offers = append(offers, r.newOffer(need, "restore "+row.Goal, row.ownRestore()))
@@ -318,8 +316,7 @@ func (r *restoreBatch) summarize(a *answer.Answer) error {
 		offers = append(offers, r.newOffer("", "restore "+row.Goal+" separately, since "+why, row.ownRestore()))
 	}
 	if offers = append(offers, r.followUps...); len(offers) > 0 {
-		lines := wording.Offers(offers, func(label string) string { return screen.Prose(r.Out, label) })
-		r.write(strings.Join(lines, "\n") + "\n\n")
+		r.write(screen.FormatOffers(r.Out, offers) + "\n")
 	}
 	switch {
 	case len(troubled) > 0:

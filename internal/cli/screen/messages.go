@@ -59,11 +59,10 @@ type Problem struct {
 	Code    string   // the reason code
 	Details []string // underlying errors, locations and holds
 	State   string   // sentences: what was changed, and the remedy
-	Next    []string // commands, quoted for a shell
 	Wrap    bool     // wrap text at Width; unwrapped text is easier to search in a log
 }
 
-// Text renders the problem. Commands come last and are never wrapped.
+// Text renders the problem.
 func (p Problem) Text(color bool) string {
 	text := formatProse(Coded(p.Action+": "+p.Cause, p.Code), "", p.Wrap) + "\n"
 	if rest, ok := strings.CutPrefix(text, p.Action); ok {
@@ -74,9 +73,6 @@ func (p Problem) Text(color bool) string {
 	}
 	if p.State != "" {
 		text += formatProse(p.State, "", p.Wrap) + "\n"
-	}
-	if len(p.Next) > 0 {
-		text += "\nnext:\n  " + strings.Join(p.Next, "\n  ") + "\n"
 	}
 	return text
 }

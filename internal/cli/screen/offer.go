@@ -1,9 +1,8 @@
-package wording
+package screen
 
 import (
+	"io"
 	"strings"
-
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 )
 
 // Offer is a command at the end of a screen.
@@ -20,11 +19,17 @@ func Offers(offers []Offer, prose func(string) string) (lines []string) {
 	for i, offer := range offers {
 		isFurtherCorrection := i > 0 && offer.Purpose == "" && offers[i-1].Purpose == ""
 		if !isFurtherCorrection {
-			lines = append(lines, strings.Split(prose(screen.Clean(offer.label(i == 0))), "\n")...)
+			lines = append(lines, strings.Split(prose(Clean(offer.label(i == 0))), "\n")...)
 		}
 		lines = append(lines, "  "+offer.Command)
 	}
 	return lines
+}
+
+// FormatOffers is Offers for the stream to. Each line ends with a newline.
+func FormatOffers(to io.Writer, offers []Offer) string {
+	lines := Offers(offers, func(label string) string { return Prose(to, label) })
+	return strings.Join(append(lines, ""), "\n")
 }
 
 func (o Offer) label(isFirst bool) string {
