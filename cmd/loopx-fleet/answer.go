@@ -106,13 +106,13 @@ func (e *env) writeText(out, complaint *bytes.Buffer, refusal *hold.Refusal) err
 		if refusal.Err != nil {
 			p.Details = []string{refusal.Err.Error()}
 		}
-		complaint.WriteString(p.Text(false) + e.formatOffers())
+		complaint.WriteString(p.Text(false) + e.formatOffers(e.stderr))
 		return nil
 	}
 	if e.answer.sentence != "" {
 		fmt.Fprintf(out, "%s\n", screen.CleanLines(e.answer.sentence, ""))
 	}
-	out.WriteString(e.formatOffers())
+	out.WriteString(e.formatOffers(e.stdout))
 	return nil
 }
 

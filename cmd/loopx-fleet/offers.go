@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
@@ -19,40 +20,43 @@ var purposes = map[string]string{
 }
 
 // formatOffers returns the next commands for people, each below its purpose.
-func (e *env) formatOffers() (text string) {
-	var globals []string
+func (e *env) formatOffers(to io.Writer) string {
+	program := []string{e.program}
 	for _, o := range cmdline.SplitOptions(e.typedGlobals) { // each of them takes a value
-		globals = append(globals, cmdline.Spell([]cmdline.Option{cmdline.Separate(o.Name, o.Value)})...)
+		program = append(program, cmdline.Spell([]cmdline.Option{cmdline.Separate(o.Name, o.Value)})...)
 	}
+	var offers []screen.Offer
 	previous := ""
 	for _, words := range e.answer.next {
-		command := screen.Shell(slices.Concat([]string{e.program}, globals, words))
-		text += "\n" + e.answer.introduce(words, previous) + "\n  " + command
-		previous = words[0]
+		offer := screen.Offer{Command: screen.Shell(slices.Concat(program, words))}
+		switch name := words[0]; {
+		case e.answer.isTypo:
+		case slices.Contains(words, "--execute") && name != "skip": // a preview's only command; skip has no preview
+			return "\nnext:\n  " + offer.Command + "\n"
+		default:
+			offer.Purpose = findPurpose(words)
+			offer.Follows = !isAlternative(name, previous)
+			previous = name
+		}
+		offers = append(offers, offer)
 	}
-	if text == "" {
+	if offers == nil {
 		return ""
 	}
-	return text + "\n"
+	return "\n" + screen.FormatOffers(to, offers)
 }
 
-// introduce returns the heading of an offered command. previous is the name of the one above it, or "".
-func (a *answer) introduce(words []string, previous string) string {
-	name := words[0]
-	purpose := purposes[name]
-	for _, word := range words {
-		if other := purposes[name+" "+word]; other != "" {
-			purpose = other
+func findPurpose(words []string) string {
+	for _, word := range slices.Backward(words) {
+		if purpose := purposes[words[0]+" "+word]; purpose != "" {
+			return purpose
 		}
 	}
-	followsChoice := previous != "" && previous != "goals" && (previous != "skip" || name != "skip")
-	switch {
-	case a.isTypo:
-		return "Try:"
-	case slices.Contains(words, "--execute") && name != "skip": // skip has no preview
-		return "next:"
-	case followsChoice && slices.Contains([]string{"plan", "retry", "skip"}, name):
-		return "Or, to " + purpose + ":"
-	}
-	return "To " + purpose + ":"
+	return purposes[words[0]]
+}
+
+// isAlternative reports whether a command is another answer to the problem of the command above it.
+func isAlternative(name, previous string) bool {
+	followsChoice := previous != "goals" && (previous != "skip" || name != "skip")
+	return followsChoice && slices.Contains([]string{"plan", "retry", "skip"}, name)
 }

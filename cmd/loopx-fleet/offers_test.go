@@ -28,11 +28,14 @@ func TestEachOfferedCommandStandsBelowItsPurpose_Slow(t *testing.T) {
 	assert.Contains(t, screenOf(0, "--output=json plan spring"), `"next":["loopx-fleet --output=json plan spring"]`)
 	assert.Contains(t, screenOf(2, "statr spring --execute"), "\n\nTry:\n  loopx-fleet start spring --execute\n")
 
-	agents.Say(t, fleet.Progress{State: fleet.Held, Findings: []fleet.Finding{{Code: "handoff_mode_unsaid"}}}, all)
+	holds := []fleet.Finding{{Code: "handoff_mode_unsaid"}, {Code: "claim_owner_not_registered", Acceptable: true}}
+	agents.Say(t, fleet.Progress{State: fleet.Held, Findings: holds}, all)
 	assert.Contains(t, screenOf(3, "start spring"), `
 
 To change the plan:
   loopx-fleet plan spring --handoff-mode auto
+Then, to accept the holds:
+  loopx-fleet accept spring claim_owner_not_registered --owner 'YOUR NAME' --reason 'THE REASON'
 Or, to skip what cannot move:
   loopx-fleet skip spring held --reason 'THE REASON'
 Or, to have the agents preview again:
