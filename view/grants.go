@@ -18,6 +18,8 @@ func Grants(owner string, holders []manifest.GrantChange) screen.Table {
 }
 
 // GrantChanges shows every grant that was given or withdrawn.
+//
+// Deprecated: no screen has this table; the JSON of grants has its facts.
 func GrantChanges(changes []manifest.GrantChange) screen.Table {
 	table := screen.Table{Title: "all changes", Head: []string{"change", "grant", "principal", "by", "operation", "at"}}
 	for _, c := range changes {

@@ -98,6 +98,8 @@ func VerifiedSteps(m *manifest.Manifest) screen.Table {
 }
 
 // Sides shows what the manifest records of the source and of the target.
+//
+// Deprecated: no screen has this table; the JSON of manifest show has its facts.
 func Sides(m *manifest.Manifest) screen.Table {
 	m = orientManifest(m)
 	table := screen.Table{Title: "stores", Head: []string{"side", "cursor", "transactions", "receipts", "logical digest", "identity"}}
@@ -120,6 +122,8 @@ func Sides(m *manifest.Manifest) screen.Table {
 }
 
 // Steps lists the steps in a manifest, with who ran each and when.
+//
+// Deprecated: no screen has this table; the JSON of manifest show has its facts.
 func Steps(m *manifest.Manifest) screen.Table {
 	table := screen.Table{Title: "steps", Head: []string{"#", "step", "operation", "principal", "phase", "finished", "digest"}}
 	for _, s := range m.Steps {
@@ -138,6 +142,8 @@ func shortDigest(digest string) string { return digest[:min(12, len(digest))] }
 
 // Consumers shows how far each consumer, a program that follows the Goal's commits, had read at the
 // freeze and at the promotion.
+//
+// Deprecated: no screen has this table; the JSON of manifest show has its facts.
 func Consumers(m *manifest.Manifest) screen.Table {
 	table := screen.Table{Title: "consumers", Head: []string{"consumer", "at", "read through cursor"}}
 	if m.Fence != nil {
