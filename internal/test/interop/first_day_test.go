@@ -229,7 +229,7 @@ func TestJoinAfterAMigrationWithOwnWork_Slow(t *testing.T) {
 	c.serve()
 	for says, m := range map[string]user{"store of shop has 1 Todo that the service lacks": c.laptop, "cannot be merged": c.bench} {
 		c.invite(m)
-		m.Expect(joins, 3, says, "loopx-migrate rollback --confirm")
+		m.Expect(joins, 3, says, "loopx-migrate rollback --goal-id shop --confirm")
 		rollback := "loopx-migrate rollback --yes --no-loopx-check --reason joining --accept legacy_read_only_in_loopx_2_1"
 		if m.Home == c.bench.Home {
 			rollback += " --accept receipts_not_replayable"

@@ -259,7 +259,7 @@ func TestASecondHostJoinsInATerminal_Slow(t *testing.T) {
 	c.Sh("rm -r .loopx ~/.loopx && loopx bootstrap --goal-id shop --objective Ship")
 	term := openTerminal(c.With(env...))
 	for _, turn := range [][2]string{{"$", "loopx-migrate adopt --to postgres --tenant shop --confirm"},
-		{"adopt now? [y/N]", "y"}, {"Install the hook now? [y/N]", "y"}} {
+		{"Adopt now? [y/N]", "y"}, {"Install the hook now? [y/N]", "y"}} {
 		term.await(turn[0])
 		term.tmux("send-keys", turn[1], "Enter")
 	}
