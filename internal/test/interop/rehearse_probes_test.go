@@ -141,7 +141,7 @@ func TestOrdinaryRehearsalFindsAStolenLeaseAndAFallbackToMarkdown_Slow(t *testin
 
 	screen := newInstalledGoal(t, newest).rehearsesWithProbes(t, c.program)
 
-	assert.NotContains(t, screen.Stdout, "arm at fault")
+	assert.NotContains(t, screen.Stdout, "Arm at fault")
 	wantCauses(t, screen,
 		"task-lease acquire: answer, when sent on another agent's lease",
 		"todo list: answer, when sent without the store")
