@@ -100,8 +100,10 @@ func (l *loss) wasAccepted(ctx context.Context, g *side.Goal, server side.Ref) (
 	if err != nil {
 		return false, err
 	}
+	// The hold names the server's end, which the commits of other hosts may have moved to the file's end or beyond.
+	end := max(l.end(), l.comparedAt.End.Cursor+1)
 	covers := func(a manifest.Accepted) bool {
-		return reconcile.NamesMissingCommits(a, lastKept, l.end()) ||
+		return reconcile.NamesMissingCommits(a, lastKept, end) ||
 			reconcile.MayCoverMissingCommits(a, lastKept, snap.Manifest)
 	}
 	if slices.ContainsFunc(reconcile.ListAcceptedHolds(g.Folder, snap.Manifest), covers) {

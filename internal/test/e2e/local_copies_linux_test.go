@@ -240,6 +240,29 @@ func TestCopyIsSetAsideOnlyIfItIsTheGoalsOwnAndItsLossWasAccepted_Slow(t *testin
 	m.pollOnce().Want(t, 0, "were given up") // as when another host has accepted the loss
 }
 
+// The agents' role cannot read which operations the server refuses, so the accepted hold is the only evidence.
+func TestCopyBeginsAnewIfAnotherHostWroteBeforeTheLossWasAccepted_Slow(t *testing.T) {
+	m := newCopiedMachine(t, 1, 1)
+	m.connectAgents(t, m.DB.Port())
+	agent := m.agentOf("g00")
+	service := m
+	service.ServerUser = m.underCron()
+	dump := agent.Dump(t)
+	agent.CommitTo(t, "given up")
+	service.pollOnce().OK(t)
+	m.failOverTo(dump)
+	agent.CommitTo(t, "of another host")
+	service.pollOnce().Want(t, 5, "the server lacks")
+	assert.Empty(t, m.listSetAside())
+
+	m.acceptLoss("g00")
+
+	service.pollOnce().Want(t, 0, "were given up")
+	require.Len(t, m.listSetAside(), 1)
+	assert.True(t, m.hasCommit(m.listSetAside()[0], "g00", "given up"))
+	assert.True(t, m.hasCommit(m.fileOf("g00"), "g00", "of another host"))
+}
+
 func TestFileThatIsSetAsideHasTheCommitsOfItsWriteAheadLog(t *testing.T) {
 	m := newCopiedMachine(t, 1, 1)
 	m.pollOnce().OK(t)
