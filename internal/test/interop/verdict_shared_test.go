@@ -62,10 +62,12 @@ var sharedConditions = []sharedCondition{
 	{name: "stopped by the owner", answer: "yes", says: "stopped by owner", cause: ownerDoes(stops, resumes)},
 	{name: "rejected gate", answer: "yes", cause: ownerDoes("operator-gate --decision reject --reason-summary Windy", "operator-gate --decision approve --reason-summary Calm")},
 	{name: "tracked registry", answer: "no", hidden: true, code: checkFailed, says: "git tracks its registry", cause: func(p *pair) func() { return p.tracksRegistry() }},
-	{name: "removed registry", answer: "no", code: "decisions_pending", says: "--goal-id=" + goalID + " join", cause: func(p *pair) func() { return whileAway(p.T, p.registry()) }},
-	{name: "reverted registry", answer: "no", code: "two_runtime_roots", says: "--goal-id=" + goalID + " join", cause: func(p *pair) func() {
-		return replaceIn(p.T, p.registry(), p.Home, filepath.Join(p.T.TempDir(), "owner"))
-	}},
+	{name: "removed registry", answer: "no", code: "decisions_pending", says: "join --goal-id " + goalID,
+		cause: func(p *pair) func() { return whileAway(p.T, p.registry()) }},
+	{name: "reverted registry", answer: "no", code: "two_runtime_roots", says: "join --goal-id " + goalID,
+		cause: func(p *pair) func() {
+			return replaceIn(p.T, p.registry(), p.Home, filepath.Join(p.T.TempDir(), "owner"))
+		}},
 	{name: "removed state file", answer: "no", code: "state_file_missing", cause: func(p *pair) func() { return whileAway(p.T, p.sharedStateFile()) }},
 	{name: "settings that cannot be installed", answer: "no", code: "decisions_pending", says: "the policy", cause: func(p *pair) func() {
 		writable := whileReadOnly(p.T, filepath.Dir(p.registry()))
