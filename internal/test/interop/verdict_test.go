@@ -137,7 +137,7 @@ var conditions = []condition{
 	{store: "sqlite", name: "no registry of the machine", answer: "yes", cause: inRuntime("rm registry.global.json")},
 	{store: "sqlite", name: "torn event log", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "gives no turn", cause: inRuntime(`cd goals/*; echo '{"a' >> rollout-event-log.jsonl`)},
 	{store: "sqlite", name: "torn run history", hidden: true, inFiles: true, answer: "no", exit: 6, code: checkFailed,
-		says: "delete line 1", cause: inRuntime(tearsRuns)},
+		says: "Delete line 1", cause: inRuntime(tearsRuns)},
 	{store: "sqlite", name: "damaged configuration of the machine", hidden: true, answer: "no", exit: 6, code: checkFailed, says: "gives no turn",
 		cause: inRuntime("mkdir -p machine; echo '{' > machine/configuration.json")},
 	{store: "sqlite", name: "changed receipt", unlisted: true, inFiles: true, answer: "no", exit: 6,
