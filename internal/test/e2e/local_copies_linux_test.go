@@ -247,20 +247,26 @@ func TestCopyBeginsAnewIfAnotherHostWroteBeforeTheLossWasAccepted_Slow(t *testin
 	agent := m.agentOf("g00")
 	service := m
 	service.ServerUser = m.underCron()
-	dump := agent.Dump(t)
-	agent.CommitTo(t, "given up")
-	service.pollOnce().OK(t)
-	m.failOverTo(dump)
-	agent.CommitTo(t, "of another host")
-	service.pollOnce().Want(t, 5, "the server lacks")
-	assert.Empty(t, m.listSetAside())
+	// The server ends at the file's end, and then beyond it. The first hold must not cover the second loss.
+	for earlierLosses, others := range [][]string{{"other 1"}, {"other 2", "other 3"}} {
+		givenUp := fmt.Sprint("given up ", earlierLosses)
+		dump := agent.Dump(t)
+		agent.CommitTo(t, givenUp)
+		service.pollOnce().OK(t)
+		m.failOverTo(dump)
+		for _, operation := range others {
+			agent.CommitTo(t, operation)
+		}
+		service.pollOnce().Want(t, 5, "the server lacks")
+		assert.Len(t, m.listSetAside(), earlierLosses)
 
-	m.acceptLoss("g00")
+		m.acceptLoss("g00")
 
-	service.pollOnce().Want(t, 0, "were given up")
-	require.Len(t, m.listSetAside(), 1)
-	assert.True(t, m.hasCommit(m.listSetAside()[0], "g00", "given up"))
-	assert.True(t, m.hasCommit(m.fileOf("g00"), "g00", "of another host"))
+		service.pollOnce().Want(t, 0, "were given up")
+		require.Len(t, m.listSetAside(), earlierLosses+1)
+		assert.True(t, m.hasCommit(m.listSetAside()[earlierLosses], "g00", givenUp))
+		assert.True(t, m.hasCommit(m.fileOf("g00"), "g00", others[0]))
+	}
 }
 
 func TestFileThatIsSetAsideHasTheCommitsOfItsWriteAheadLog(t *testing.T) {
