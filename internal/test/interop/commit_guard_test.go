@@ -100,9 +100,10 @@ func TestGuardRefusesNoAgentAfterASwitchover_Slow(t *testing.T) {
 	skipUnlessLongRun(t)
 	c := newCustomerInFormat(t, "v1")
 	next := c.db.Standby(t)
+	defer c.db.WaitForNobody(t) // after a failure, DROP DATABASE would wait for the removed standby
 	either := fmt.Sprintf("postgres://ROLE@127.0.0.1:%d,127.0.0.1:%d/%s", c.db.Port(), next.Port(), c.db.Name)
 	primary := either + "?target_session_attrs=read-write"
-	c.shellOf(c.operatorRole, primary).Sh("loopx-migrate adopt --all --yes")
+	c.withPasswordOf(c.operatorRole).Sh("loopx-migrate adopt --all --yes --postgres '" + urlAs(c.operatorRole, primary) + "'")
 	c.Sh(c.hookCommand(either + "?target_session_attrs=any"))
 	c.Sh(agentWrite())
 
