@@ -11,7 +11,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/verify/rehearsalsetup"
@@ -45,7 +44,10 @@ func (e *env) readRehearsalOptions(c *cli.Context, g globals) (o migrate.Rehears
 	if err := checkProductionURLs(o.Production); err != nil {
 		return o, err
 	}
-	return o, checkRehearsalServerURL(o.Server)
+	if o.Server == "" {
+		return o, nil
+	}
+	return o, checkServerURL("--server", o.Server)
 }
 
 // writerProbesOfCopy returns the simulated writers for a copy, even if --loopx names a LoopX.
@@ -65,23 +67,6 @@ func checkProductionURLs(places []string) error {
 		}
 	}
 	return nil
-}
-
-// checkRehearsalServerURL refuses a value of --server that is no server's URL, or has a password.
-func checkRehearsalServerURL(url string) error {
-	if url == "" {
-		return nil
-	}
-	at, err := store.Parse(url)
-	switch {
-	case err == nil && at.Server == "":
-		return usageError("flag_value", "--server names a server: postgres://HOST/DATABASE")
-	case err != nil && hold.AsRefusal(err).Reason == "password_on_command_line":
-		// The usual advice would make this server the configured one, which counts as production.
-		return usageError("password_on_command_line",
-			"--server holds a password, and a command line is no place for one: move the password to PGPASSWORD or ~/.pgpass")
-	}
-	return err
 }
 
 // parseArms parses --arms. NoKV is given as nokv:WORKBENCH, as in a store's URL.

@@ -108,7 +108,7 @@ func readGlobals(c *cli.Context) (globals, error) {
 		return g, usageError("server_required", "--principal role is the role that a server authenticates: give --postgres")
 	}
 	if g.postgres != "" {
-		if err := checkPostgresSetting("--postgres", g.postgres); err != nil {
+		if err := checkServerURL("--postgres", g.postgres); err != nil {
 			return g, err
 		}
 	}

@@ -30,9 +30,9 @@ func checkTypedURLs(line cmdline.Line, declared *command) error {
 	return nil
 }
 
-// checkPostgresSetting refuses a value of --postgres that names no server. source is that flag, or the variable or
-// file that sets it.
-func checkPostgresSetting(source, url string) error {
+// checkServerURL refuses a URL that names no server, or has a password that is not concealed. source is the flag,
+// variable or file that gives it.
+func checkServerURL(source, url string) error {
 	at, err := store.Parse(url)
 	switch {
 	case err == nil && at.Server == "":
@@ -40,6 +40,10 @@ func checkPostgresSetting(source, url string) error {
 	case err != nil && hold.AsRefusal(err).Reason == "store_url_invalid":
 		_, cause := pgurl.Parse(url) // store.Parse would suggest other kinds of store
 		return malformedURLError(source, cause)
+	case err != nil && hold.AsRefusal(err).Reason == "password_on_command_line":
+		// store.Parse would suggest the store's name "postgres", which these flags do not take.
+		return usageError("password_on_command_line",
+			"%s holds a password, and a command line is no place for one: move the password to PGPASSWORD or ~/.pgpass", source)
 	}
 	return err
 }

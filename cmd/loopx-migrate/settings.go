@@ -74,7 +74,7 @@ func (e *env) configuredFlags(program cmdline.Command, given cmdline.Line) (word
 	for _, s := range set {
 		if s.Flag == "postgres" {
 			s.Value = pgurl.Conceal(s.Value)
-			err = checkPostgresSetting(s.From, s.Value) // reported last, since a later setting may ask for JSON
+			err = checkServerURL(s.From, s.Value) // reported last, since a later setting may ask for JSON
 		}
 		e.origins[s.Flag] = s.From
 		i := slices.IndexFunc(program.Flags, func(f cmdline.Flag) bool { return f.Name == s.Flag })
