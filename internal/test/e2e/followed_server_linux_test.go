@@ -31,7 +31,7 @@ func TestCandidateCatchesUpItsRewoundServer_Slow(t *testing.T) {
 	running := g.startMigrationThatFollows()
 	assert.Contains(t, g.RunCLI("status").Unwrapped(), "loses nothing")
 	g.agent.CommitTo(t, "only in the candidate")
-	running.AwaitText("cursor 29, 0 behind")
+	running.AwaitText("commit 29, 0 behind")
 	g.failOverTo(dump)
 
 	ended := running.Wait().Want(t, 5, "only the copy has").WantAbsent(t, "loses nothing")

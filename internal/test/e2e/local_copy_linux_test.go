@@ -118,10 +118,10 @@ func TestLocalCopySurvivesAKillAndAnOutage_Slow(t *testing.T) {
 	assert.Equal(t, lastPoll, g.readFileTime())
 	bringBack()
 	g.commitAndAwaitCopy("after the outage")
-	running.AwaitText("cursor 30, 0 behind")
+	running.AwaitText("commit 30, 0 behind")
 	running.Signal(syscall.SIGTERM)
 
-	running.Wait().Want(t, 0, "verified through cursor 30")
+	running.Wait().Want(t, 0, "verified through commit 30")
 	g.RunCLI(compareCopy).OK(t)
 }
 
