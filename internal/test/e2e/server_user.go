@@ -34,7 +34,12 @@ func NewServerUser(t *testing.T) ServerUser {
 
 func newServerUserOf(t *testing.T, db *pgtest.Database) ServerUser {
 	t.Helper()
-	dir := fixture.ShortCopy(t, "goal-file-v1")
+	return newServerUserWithCommits(t, db, fixture.ShortRows)
+}
+
+func newServerUserWithCommits(t *testing.T, db *pgtest.Database, commits int) ServerUser {
+	t.Helper()
+	dir := fixture.CopyAt(t, "goal-file-v1", commits)
 	m := ServerUser{DB: db, Root: filepath.Join(dir, "runtime")}
 	m.role = m.DB.Role(t, "team")
 	m.DB.Exec(t, "ALTER DATABASE "+m.DB.Name+" OWNER TO "+m.role)

@@ -21,7 +21,7 @@ const (
 // newBackedUpServerGoal returns a Goal that has taken one commit in its server before nightly.tar.gz, and two after.
 func newBackedUpServerGoal(t *testing.T, db *pgtest.Database) (ServerUser, *ServerCase) {
 	t.Helper()
-	user := newServerUserOf(t, db)
+	user := newServerUserWithCommits(t, db, 25) // also in a long run, since tests name the later commits by number
 	user.Sh("loopx-migrate pg install --yes && loopx-migrate cutover --to postgres --tenant t1" + waiveAndMove)
 	SavePassword(t, db, user.role)
 	agent := &ServerCase{Database: db, Goal: fixture.HistoryGoal, Operator: user.role}
