@@ -72,9 +72,10 @@ func renameOperationLater(text []byte) []byte {
 	return bytes.Replace(text, []byte(`"operation_id":"later`), []byte(`"operation_id":"laser`), 1)
 }
 
+// The test is not parallel: a process caches the import rules of one Goal only, and without them the archive is
+// read again.
 func TestQuietRoundTripThroughMarkdownReadsNoHistoryWhileFrozen(t *testing.T) {
 	fixture.SkipIfShort(t)
-	t.Parallel()
 	r := newLongMarkdownRig(t)
 	commits := r.ListCommits(authority.KindSQLite)
 	reads := countFrozenReads(r.Rig)
