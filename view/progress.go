@@ -167,7 +167,8 @@ func (p *Progress) countCommitsDone(activity string, s side.Progress) (done, tot
 // Following returns the progress line of import --follow: how far the candidate is verified, how
 // far it lags behind the source, and why it is waiting, if it is.
 func Following(s follow.Stand) screen.Sign {
-	act := fmt.Sprintf("verified through commit %s, %s behind", screen.Thousands(uint64(s.Proved)), screen.Thousands(s.Behind()))
+	act := fmt.Sprintf("verified through commit %s, %s behind",
+		screen.Thousands(uint64(s.Proved)), screen.Thousands(s.Behind()))
 	if s.Waits != "" {
 		act += "; waiting: " + s.Waits
 	}

@@ -103,7 +103,8 @@ func TestGuardRefusesNoAgentAfterASwitchover_Slow(t *testing.T) {
 	defer c.db.WaitForNobody(t) // after a failure, DROP DATABASE would wait for the removed standby
 	either := fmt.Sprintf("postgres://ROLE@127.0.0.1:%d,127.0.0.1:%d/%s", c.db.Port(), next.Port(), c.db.Name)
 	primary := either + "?target_session_attrs=read-write"
-	c.withPasswordOf(c.operatorRole).Sh("loopx-migrate adopt --all --yes --postgres '" + urlAs(c.operatorRole, primary) + "'")
+	operatorURL := urlAs(c.operatorRole, primary)
+	c.withPasswordOf(c.operatorRole).Sh("loopx-migrate adopt --all --yes --postgres '" + operatorURL + "'")
 	c.Sh(c.hookCommand(either + "?target_session_attrs=any"))
 	c.Sh(agentWrite())
 
