@@ -62,7 +62,7 @@ func checkProductionURLs(places []string) error {
 		if !pgurl.Is(place) {
 			continue
 		}
-		if _, err := store.Parse(place); err != nil {
+		if err := checkServerURL("--production", place); err != nil {
 			return err
 		}
 	}

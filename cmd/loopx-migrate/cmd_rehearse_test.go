@@ -70,7 +70,8 @@ func TestRehearsalRefusesAPasswordInItsFlags(t *testing.T) {
 	goal := e2e.GoalFlags(fixture.ShortCopy(t, "goal-file-v1"), "harbour-crane")
 	url := "postgres://team:secret@/loopx?host=" + t.TempDir()
 	for _, flag := range []string{"--server", "--production"} {
-		e2e.Run(t, e2e.WithArgs(goal, "rehearse", "--arms=postgresql", flag, url)...).Want(t, 2, "password_on_command_line")
+		e2e.Run(t, e2e.WithArgs(goal, "rehearse", "--arms=postgresql", flag, url)...).
+			Want(t, 2, "password_on_command_line", flag+" holds a password", "PGPASSWORD")
 	}
 }
 

@@ -41,7 +41,8 @@ func checkServerURL(source, url string) error {
 		_, cause := pgurl.Parse(url) // store.Parse would suggest other kinds of store
 		return malformedURLError(source, cause)
 	case err != nil && hold.AsRefusal(err).Reason == "password_on_command_line":
-		// store.Parse would suggest the store's name "postgres", which these flags do not take.
+		// store.Parse would suggest the store's name "postgres", which these flags do not take, and a variable
+		// that would make a rehearsal's --server count as production.
 		return usageError("password_on_command_line",
 			"%s holds a password, and a command line is no place for one: move the password to PGPASSWORD or ~/.pgpass", source)
 	}
