@@ -23,7 +23,9 @@ func TestExampleInAnotherModule(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "example_test.go"), example, 0o600))
 	caller := filepath.Join(dir, "old_names_test.go")
-	require.NoError(t, os.WriteFile(caller, []byte(read(t, "testdata/old_names_test.go.txt")), 0o600))
+	// go fix caches its edits with absolute paths, but under -trimpath its cache key lacks the folder.
+	source := read(t, "testdata/old_names_test.go.txt") + "\n// " + dir + "\n"
+	require.NoError(t, os.WriteFile(caller, []byte(source), 0o600))
 	// Unlike a replace directive, a workspace shares the compiled packages with the tests.
 	outside := clitest.Local(t).In(dir)
 	outside.Run("go", "mod", "init", "example.org/outside").OK(t)
