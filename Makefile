@@ -64,8 +64,8 @@ demo test test-slow test-long crash crash-short compat compat-short interop inte
 test-long crash compat interop used-goals: export LOOPX_MIGRATE_LONG := 1
 
 # Tools are pinned here and not in go.mod, because their dependencies are not ours.
-LINT_VERSION := 2.12.2
-LINT := .tools/lint-$(LINT_VERSION)/bin/golangci-lint
+LINT_VERSION := 2.16.0
+LINT := .tools/lint-$(LINT_VERSION)/golangci-lint
 # The linter's cache holds absolute paths, so a shared one reports findings of other clones.
 export GOLANGCI_LINT_CACHE := $(CURDIR)/.tools/lint-cache
 GOTESTSUM_VERSION := v1.13.0
@@ -156,9 +156,8 @@ lint: $(LINT) $(GOTESTSUM)
 	scripts/check-python.sh
 	"$$(scripts/tool.sh actionlint)"
 
-# Building the linter takes four minutes on two cores, so conda-forge's build is preferred.
+# The linter refuses a go.mod that names a later Go than the one that built it, so it is built here.
 $(LINT):
-	micromamba create -q -y --no-deps -p "$$PWD/.tools/lint-$(LINT_VERSION)" -c conda-forge golangci-lint=$(LINT_VERSION) 2>/dev/null || \
 	GOBIN="$$PWD/$(@D)" $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(LINT_VERSION)
 
 $(GOTESTSUM):

@@ -110,7 +110,7 @@ func (a Arm) runAgents(ctx context.Context, plan Plan, ledger Ledger) error {
 	}
 	if err := <-ended; err != nil {
 		cancel() // the other agent may be waiting for this one
-		<-ended
+		<-ended  //nolint:errcheck // the first error is the cause
 		return err
 	}
 	return <-ended

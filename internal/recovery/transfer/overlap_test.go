@@ -237,7 +237,7 @@ func (m *machine) pauseReader(read reader, n int32, dir string) (finish func() e
 		answer <- err
 	}()
 	select {
-	case <-answer:
+	case <-answer: //nolint:errcheck // some readers refuse a Goal that has not been migrated yet
 		return nil
 	case <-paused:
 		return func() error {

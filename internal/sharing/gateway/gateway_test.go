@@ -274,8 +274,8 @@ func TestShutdownFinishesAGreetedCall(t *testing.T) {
 	r.read(in)
 	cancel()
 	select {
-	case <-served:
-		t.Fatal("Serve returned during a call")
+	case err := <-served:
+		t.Fatalf("Serve returned during a call: %v", err)
 	case <-time.After(50 * time.Millisecond):
 	}
 	_, err = io.WriteString(conn, "{}\n")
