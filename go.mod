@@ -1,6 +1,6 @@
 module github.com/loopx-project/loopx-migrate
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/VictoriaMetrics/metrics v1.45.1

@@ -21,12 +21,12 @@ from packaging.tags import platform_tags
 ROOT = Path(__file__).resolve().parent.parent
 EXE = ".exe" if os.name == "nt" else ""
 
-# The Linux programs are static, and `pip --platform` compares their tags literally. Go 1.26 needs macOS 12.
+# The Linux programs are static, and `pip --platform` compares their tags literally. Go 1.27 needs macOS 13.
 PLATFORM_TAGS = {
     "linux/amd64": "manylinux2014_x86_64.manylinux_2_17_x86_64.musllinux_1_2_x86_64",
     "linux/arm64": "manylinux2014_aarch64.manylinux_2_17_aarch64.musllinux_1_2_aarch64",
-    "darwin/amd64": "macosx_12_0_x86_64",
-    "darwin/arm64": "macosx_12_0_arm64",
+    "darwin/amd64": "macosx_13_0_x86_64",
+    "darwin/arm64": "macosx_13_0_arm64",
     "windows/amd64": "win_amd64",
 }
 
@@ -91,7 +91,7 @@ def package_version() -> str:
 
 
 def parse_go_release(text: str) -> tuple[int, ...]:
-    """Returns a key in Go's order, in which go1.26rc2 is before go1.26.0. Any other text is before both."""
+    """Returns a key in Go's order, in which go1.27rc2 is before go1.27.0. Any other text is before both."""
     found = re.search(r"\bgo(\d+(?:\.\d+)*)", text)
     return tuple(map(int, found[1].split("."))) if found else ()
 

@@ -3,7 +3,7 @@
 #
 #   scripts/dist.sh [linux/amd64 ...]
 #
-# It refuses a Go 1.26 that lacks security fixes, unless ALLOW_OLD_GO=1 is set.
+# It refuses a Go 1.27 that lacks security fixes, unless ALLOW_OLD_GO=1 is set.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

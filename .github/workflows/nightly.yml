@@ -18,7 +18,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       # The tests create namespaces, and Docker's /dev/shm is too small for their files.
       options: --privileged --pid=host --tmpfs /scratch:exec,mode=1777
       env:
