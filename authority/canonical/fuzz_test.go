@@ -2,11 +2,10 @@ package canonical
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"math/rand/v2"
 	"testing"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // addSeeds feeds a fuzz target with LoopX's documents and the odd spellings

@@ -17,8 +17,7 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/loopx-project/loopx-migrate/fleet/ledger"
 	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
@@ -296,7 +295,10 @@ func TestEvidence(t *testing.T) {
 	if _, text := viewer.get("/goal?host=east&registry=harbour&goal=" + goal); !strings.Contains(text, "It is on east, in the state folder of the agent: "+id+".evidence.zip") || strings.Contains(text, "/evidence.zip") {
 		t.Error("the page does not say that the evidence is on its host")
 	}
-	for _, path := range []string{"/evidence.zip?request=" + id, "/evidence.zip?request=" + uuid.NewString(), "/evidence.html?request=x", "/evidence.zip"} {
+	for _, path := range []string{
+		"/evidence.zip?request=" + id, "/evidence.zip?request=" + uuid.NewV4().String(),
+		"/evidence.html?request=x", "/evidence.zip",
+	} {
 		if status, text := viewer.get(path); status != http.StatusNotFound || !strings.Contains(text, "There is no evidence") {
 			t.Error(path, status)
 		}

@@ -6,8 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
@@ -46,7 +45,7 @@ func OpenDatabase(ctx context.Context, path string, writeArchive func(archive st
 	if f := p.read[path]; f != nil {
 		return f, nil
 	}
-	dir := filepath.Join(os.TempDir(), "loopx-migrate-read-"+uuid.NewString())
+	dir := filepath.Join(os.TempDir(), "loopx-migrate-read-"+uuid.NewV4().String())
 	if err := faultio.Mkdir(dir, 0o700); err != nil {
 		return nil, err
 	}

@@ -12,8 +12,7 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
@@ -73,7 +72,7 @@ func (p *pipes) open(ctx context.Context, path string) (*File, error) {
 	if path == Stdio && isTerminal(p.stdin) {
 		return nil, hold.Refuse(hold.KindUsage, "flag_value", "- reads the backup from a pipe, but standard input is a terminal")
 	}
-	name := filepath.Join(os.TempDir(), "loopx-migrate-pipe-"+uuid.NewString())
+	name := filepath.Join(os.TempDir(), "loopx-migrate-pipe-"+uuid.NewV4().String())
 	spool, err := faultio.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return nil, err

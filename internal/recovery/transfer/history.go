@@ -6,8 +6,7 @@ import (
 	"errors"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -175,7 +174,7 @@ func (r *historyReader) recordRow(row authority.Row) error {
 // copyHistory copies the history into the staged store. The store's identity is random, so that running the same
 // command on two machines gives two different identities.
 func (x *restore) copyHistory(ctx context.Context, source authority.Auditor) (lineage authority.Lineage, err error) {
-	x.store = stagedStore(x.stage, side.MintIdentity(authority.KindSQLite, x.goal.ID, uuid.NewString()))
+	x.store = stagedStore(x.stage, side.MintIdentity(authority.KindSQLite, x.goal.ID, uuid.NewV4().String()))
 	candidate, err := x.f.Stores.Candidate(ctx, x.store)
 	if err != nil {
 		return lineage, err

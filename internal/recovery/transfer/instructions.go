@@ -11,8 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -229,7 +228,7 @@ func (in installation) commitInstruction(ctx context.Context, scope []byte, dir 
 	r := canonical.MapOf([]byte(instruction.Record))
 	ref := preferencesRef(dir, side.AccessCreate)
 	if !pathname.Exists(ref.IdentityFile) {
-		ref.Identity = side.MintIdentity(authority.KindFile, preferencesID, uuid.NewString())
+		ref.Identity = side.MintIdentity(authority.KindFile, preferencesID, uuid.NewV4().String())
 		if err := errors.Join(atomicfile.MkdirAll(dir, 0o700), in.f.Stores.AdoptIdentity(ref)); err != nil {
 			return err
 		}

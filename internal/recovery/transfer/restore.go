@@ -7,8 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/cutover"
@@ -395,7 +394,7 @@ func (x *restore) unpack(ctx context.Context) (err error) {
 }
 
 func temporaryStage(prefix, goal string) (backup.Stage, error) {
-	dir, err := filepath.Abs(filepath.Join(os.TempDir(), prefix+uuid.NewString()))
+	dir, err := filepath.Abs(filepath.Join(os.TempDir(), prefix+uuid.NewV4().String()))
 	if err != nil {
 		return backup.Stage{}, err
 	}

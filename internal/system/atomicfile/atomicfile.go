@@ -15,8 +15,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
@@ -116,7 +115,7 @@ func Create(path string, perm fs.FileMode, data []byte) error {
 
 // writeTemp writes and syncs a temporary file beside path, and returns its path. No file remains after an error.
 func writeTemp(path string, perm fs.FileMode, fill func(*faultio.File) error) (string, error) {
-	temp := fmt.Sprintf("%s.tmp-%d-%s", path, os.Getpid(), uuid.NewString())
+	temp := fmt.Sprintf("%s.tmp-%d-%s", path, os.Getpid(), uuid.NewV4().String())
 	file, err := faultio.OpenFile(temp, os.O_RDWR|os.O_CREATE|os.O_EXCL, perm)
 	if err != nil {
 		return "", err

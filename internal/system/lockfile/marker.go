@@ -8,8 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
@@ -99,7 +98,7 @@ func createMarker(path string) (*marker, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &marker{path, owner{Token: fmt.Sprintf("%s%d:%s", tokenPrefix, os.Getpid(), uuid.NewString())}, file}
+	m := &marker{path, owner{Token: fmt.Sprintf("%s%d:%s", tokenPrefix, os.Getpid(), uuid.NewV4().String())}, file}
 	if err := errorIfLockTaken(system.TryPin(file.Fd())); err != nil {
 		return nil, errors.Join(err, m.removeAndClose())
 	}
@@ -208,7 +207,7 @@ func claimAndRemoveLock(path, token, suffix string, verify func() error) error {
 }
 
 func renameAndRemove(path, suffix string, verify func() error) error {
-	aside := fmt.Sprintf("%s.%s.%s", path, suffix, uuid.NewString())
+	aside := fmt.Sprintf("%s.%s.%s", path, suffix, uuid.NewV4().String())
 	err := verify()
 	if err == nil {
 		err = faultio.Rename(path, aside)
