@@ -12,7 +12,7 @@
 #   make test-slow     the tests whose names end in _Slow: the ladder, the soak, exhaustive matrices
 #   make test-long     the ordinary and the slow tests, with exhaustive repetitions
 #   make compat        compatibility with the released commits (CI: compat-short)
-#   make interop       real LoopX releases, installed into .interop; needs Python 3.11 and npm (CI: interop-short)
+#   make interop       real LoopX releases, installed into .interop; needs Python 3.15 and npm (CI: interop-short)
 #   make used-goals    the journey of Goals that LoopX has used at random, for SEEDS (default 1-15)
 #   make real-size     README's commands with real LoopX on a generated Goal of 1,100 Todos; about an hour
 #   make cluster       real LoopX through failovers of Patroni; needs Debian's patroni, python3-etcd, etcd-server and haproxy
@@ -26,7 +26,7 @@
 #   make platforms     type-check the source for macOS and Windows
 #   make test-windows  the Windows build under Wine (CI: test-windows-short)
 #   make test-arm64    the linux/arm64 demo under qemu-user
-#   make test-install  install from an archive, a wheel and the source, and run the demos; needs Python 3.11
+#   make test-install  install from an archive, a wheel and the source, and run the demos; needs Python 3.15
 #   make pg-matrix     the PostgreSQL tests against servers 14 to 18 from conda-forge
 #   make fuzz          every fuzz target for FUZZTIME each (default 5m)
 #   make bench         the benchmarks that match BENCH; see docs/development/benchmarks.md

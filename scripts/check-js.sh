@@ -5,7 +5,8 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 tools=$PWD/.tools/js
-packages=(typescript@7.1.2 oxlint@1.99.0 @types/node@22.20.8)
+# The files run in LoopX's Node.js, which may be as old as 22.
+packages=(typescript@7.1.2 oxlint@1.101.0 @types/node@22.20.8)
 if [ "$(cat "$tools/installed" 2>/dev/null)" != "${packages[*]}" ]; then
     mkdir -p "$tools"
     (cd "$tools" && npm install --prefix . --loglevel error --no-audit --no-fund --ignore-scripts "${packages[@]}")

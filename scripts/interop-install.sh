@@ -15,7 +15,7 @@ set -u
 LOOPX_VERSION=2.1.1
 LOOPX_EARLIER='0.5.1 0.5.2 1.0.5 1.2.0 1.4.2'
 [ "${LOOPX_MIGRATE_LONG:-}" != 1 ] || LOOPX_EARLIER="$LOOPX_EARLIER 0.5.4 1.0.0 1.1.0 1.2.4 1.3.0 2.0.0"
-NODE_VERSION=24.21.0
+NODE_VERSION=26.15.1
 
 say()  { printf 'interop-install: %s\n' "$*" >&2; }
 fail() { code=$1; shift; say "$*"; exit "$code"; }
@@ -59,10 +59,8 @@ install_failed() { # what, log
     fail 1 "installing $1 failed (log: $2)"
 }
 
-# Most of the tests' time is spent in Python. A distribution's is built with profile-guided optimization, and so is
-# faster than the one that pyenv puts first on PATH.
-python=/usr/bin/python3
-"$python" -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null || python=python3
+# Some tests run LoopX as another user, who could not follow a link in pyenv's folder.
+python=$(python3 -c 'import os, sys; print(os.path.realpath(sys.executable))' 2>/dev/null) || python=python3
 
 install_loopx() { # folder, version
     have_loopx "$1" "$2" && return

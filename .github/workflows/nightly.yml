@@ -33,7 +33,7 @@ jobs:
           path: .tools/pyenv
       - uses: actions/setup-node@v7
         with:
-          node-version: 24
+          node-version: 26
       - uses: jdx/mise-action@v4
       - name: Provide pip and pyenv
         run: |

@@ -33,10 +33,10 @@ jobs:
           check-latest: true # go.mod names the oldest patch release
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.11"
+          python-version: "3.15"
       - uses: actions/setup-node@v7
         with:
-          node-version: 24
+          node-version: 26
       - run: python -m pip install loopx==2.1.1
       - run: go build ./...
       - run: python -m pip install . && loopx-migrate version && python -m pip uninstall -y loopx-migrate
@@ -58,7 +58,7 @@ jobs:
           check-latest: true
       - run: go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
 
-  # The targets of .ci/run, which are written for Linux.
+  # The targets of .ci/run, which are written for Linux. Debian 12 has Python 3.11, the oldest that LoopX supports.
   suite:
     strategy:
       fail-fast: false
@@ -76,8 +76,8 @@ jobs:
       - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the compatibility tests build earlier releases
-      - uses: actions/setup-node@v7 # Debian 12 has Node.js 18, which is too old for the linters
+      - uses: actions/setup-node@v7 # Debian 12 has Node.js 18
         with:
-          node-version: 24
+          node-version: 26
       - run: git config --global safe.directory '*'
       - run: .ci/run ${{ matrix.target }} # installs the rest
