@@ -32,7 +32,7 @@ func fakeLoopX(t *testing.T, script string) (path string) {
 	t.Helper()
 	const header = "#!/bin/sh\nhere=$(dirname \"$0\")\n"
 	path = filepath.Join(t.TempDir(), "loopx")
-	require.NoError(t, os.WriteFile(path, []byte(header+script+"\n"), 0o700))
+	require.NoError(t, fixture.WriteExecutable(path, []byte(header+script+"\n"), 0o700))
 	return path
 }
 

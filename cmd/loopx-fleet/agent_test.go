@@ -56,7 +56,7 @@ func TestTildeIsTheHomeFolderInTheAgentsVariables(t *testing.T) {
 	t.Setenv("LOOPX_FLEET_REGISTRY", "harbour=~/registry.json")
 	t.Setenv("LOOPX_FLEET_PROGRAM", "~/loopx-migrate")
 	writeFile(t, filepath.Join(home, "registry.json"), "{}")
-	require.NoError(t, os.WriteFile(filepath.Join(home, "loopx-migrate"), []byte("#!/bin/sh\n"), 0o700))
+	require.NoError(t, fixture.WriteExecutable(filepath.Join(home, "loopx-migrate"), []byte("#!/bin/sh\n"), 0o700))
 	e := &env{stderr: io.Discard}
 	command := e.agentCommand()
 	var settings agent.Settings

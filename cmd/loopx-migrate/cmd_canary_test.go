@@ -94,7 +94,8 @@ func TestCanaryWhoseAgentsNeverSleep_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	steady := filepath.Join(t.TempDir(), "steady")
-	if err := os.WriteFile(steady, []byte("#!/bin/sh\nsed s/sleepy/steady/ | loopx-migrate \"$@\"\n"), 0o700); err != nil {
+	const steadyScript = "#!/bin/sh\nsed s/sleepy/steady/ | loopx-migrate \"$@\"\n"
+	if err := fixture.WriteExecutable(steady, []byte(steadyScript), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	endsWith(t, 4, "canary_insufficient", func(e *env) { e.executablePath = steady }, "canary", "--store", "file", "--todos", "2")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 const entryPointThatReportsAFork = `import json, os, sys
@@ -33,7 +34,7 @@ func TestDryRunIsNotForkedWhereAgentsLoadAHook(t *testing.T) {
 		"loopx/__init__.py":   "",
 		"loopx/entrypoint.py": entryPointThatReportsAFork,
 	} {
-		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700))
+		require.NoError(t, fixture.WriteExecutable(filepath.Join(dir, name), []byte(text), 0o700))
 	}
 	place, err := authority.NewPlace(dir, "shop")
 	require.NoError(t, err)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
@@ -20,7 +21,7 @@ const servingScript = "#!/bin/sh\necho /tmp/plain-1.sock\n"
 
 func replaceProgram(t *testing.T, path, script string) {
 	t.Helper()
-	require.NoError(t, os.WriteFile(path+".new", []byte(script), 0o700))
+	require.NoError(t, fixture.WriteExecutable(path+".new", []byte(script), 0o700))
 	require.NoError(t, os.Rename(path+".new", path))
 }
 

@@ -110,7 +110,7 @@ func newPlainUser(t testing.TB) (u plainUser, desk user, stopService func()) {
 	u.loopxProgram, u.site = privateLoopX(t)
 	u.program, u.local = filepath.Join(u.Home, "loopx-migrate"), user{u.In(filepath.Join(u.Home, localGoal))}
 	text, err := os.ReadFile(program(t, built))
-	clitest.Must(t, errors.Join(err, os.WriteFile(u.program, text, 0o700), os.Mkdir(u.local.Dir, 0o700)))
+	clitest.Must(t, errors.Join(err, fixture.WriteExecutable(u.program, text, 0o700), os.Mkdir(u.local.Dir, 0o700)))
 	t.Cleanup(u.endBackgroundProcesses)
 
 	desk.loopx("bootstrap", "--project", ".", "--goal-id", goalID, "--objective", "Ship it").OK(t)

@@ -172,7 +172,7 @@ func (c checkout) addLauncher(t testing.TB, python string) string {
 	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
 	launcher := "#!/bin/sh\nexport LOOPX_RELEASE_ROOT='" + root + "'\n" +
 		`exec "${LOOPX_PYTHON:-` + python + `}" -c '` + code + `' "$@"`
-	require.NoError(t, os.WriteFile(path, []byte(launcher), 0o700))
+	require.NoError(t, fixture.WriteExecutable(path, []byte(launcher), 0o700))
 	return path
 }
 

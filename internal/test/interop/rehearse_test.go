@@ -88,7 +88,7 @@ func TestRehearsalNamesALoopXThatDiffers_Slow(t *testing.T) {
 	t.Parallel()
 	spoilt := filepath.Join(t.TempDir(), "loopx")
 	script := "#!/bin/sh\n'" + installed.loopx + "' \"$@\" | sed 's/\"claimed_by\":\"agent-south\"/\"claimed_by\":\"agent-north\"/g'\n"
-	clitest.Must(t, os.WriteFile(spoilt, []byte(script), 0o700))
+	clitest.Must(t, fixture.WriteExecutable(spoilt, []byte(script), 0o700))
 	for name, loopx := range map[string]string{"another claim": spoilt, "LoopX 0.5.2": earlier("0.5.2")} {
 		a, report := rehearse(t, fixture.Copy(t, "goal-file-v1"), goalID, loopx, "--arms", "sqlite")
 		if name == "another claim" && (a.Exit != 4 || report == nil || report.First == nil || report.First.Field != "claimed_by") {
@@ -106,7 +106,7 @@ func TestRehearsalInterruptedWhileLoopXReads_Slow(t *testing.T) {
 	dir, tmp, scripts := fixture.Copy(t, "goal-file-v1"), t.TempDir(), t.TempDir()
 	hanging, pids, out := filepath.Join(scripts, "loopx"), filepath.Join(scripts, "pids"), filepath.Join(scripts, "rehearsal.json")
 	script := "#!/bin/sh\ncase \"$*\" in *--role=user*) echo $$ >>'" + pids + "'; exec sleep 900;; esac\nexec '" + installed.loopx + "' \"$@\"\n"
-	clitest.Must(t, os.WriteFile(hanging, []byte(script), 0o700))
+	clitest.Must(t, fixture.WriteExecutable(hanging, []byte(script), 0o700))
 	before := fixture.TreeHash(t, dir)
 	p := testHost(t).With("TMPDIR="+tmp).Start(program(t, built), "--goal-id", goalID, "--registry", filepath.Join(dir, "project", ".loopx", "registry.json"),
 		"--loopx", hanging, "--output", "json", lockWait, "rehearse", "--operations", "1", "--arms", "sqlite", "--out", out)

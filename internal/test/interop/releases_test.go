@@ -41,7 +41,7 @@ func (d *installedGoal) install(release string) {
 // wrap puts a shell script in LoopX's place. $real is the release that it replaces.
 func (d *installedGoal) wrap(script string) {
 	path := filepath.Join(d.t.TempDir(), "loopx")
-	clitest.Must(d.t, os.WriteFile(path, []byte("#!/bin/sh\nreal='"+d.path+"'\n"+script+"\n"), 0o700))
+	clitest.Must(d.t, fixture.WriteExecutable(path, []byte("#!/bin/sh\nreal='"+d.path+"'\n"+script+"\n"), 0o700))
 	d.path = path
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
@@ -22,8 +23,9 @@ func TestUserInstallRunsInAnotherHome(t *testing.T) {
 	script, unread := os.ReadFile(installed.loopx)
 	_, body, _ := strings.Cut(string(script), "import ")
 	clitest.Must(t, errors.Join(err, unread, os.MkdirAll(base, 0o700), os.Symlink(filepath.Join(installed.loopx, "..", "..", "lib"), filepath.Join(base, "lib")),
-		os.WriteFile(filepath.Join(bin, "python"), []byte("#!/bin/sh\nexport PYTHONUSERBASE=\"${PYTHONUSERBASE:-$HOME/Library/Python/user}\"\nexec '"+interpreter+"' \"$@\"\n"), 0o700),
-		os.WriteFile(filepath.Join(bin, "loopx"), []byte("#!"+bin+"/python\nimport "+body), 0o700),
+		fixture.WriteExecutable(filepath.Join(bin, "python"), []byte("#!/bin/sh\n"+
+			"export PYTHONUSERBASE=\"${PYTHONUSERBASE:-$HOME/Library/Python/user}\"\nexec '"+interpreter+"' \"$@\"\n"), 0o700),
+		fixture.WriteExecutable(filepath.Join(bin, "loopx"), []byte("#!"+bin+"/python\nimport "+body), 0o700),
 		os.MkdirAll(filepath.Join(bin, "..", "lib", "python", "site-packages", "loopx-"+newest+".dist-info"), 0o700)))
 	s, err := (&loopx.Installation{Program: filepath.Join(bin, "loopx")}).Isolated(t.Context())
 	clitest.Must(t, err)

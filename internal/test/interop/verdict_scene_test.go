@@ -263,7 +263,7 @@ func (s *movedGoal) ownRuntime() string {
 func node(script string) func(*movedGoal) {
 	return func(s *movedGoal) {
 		dir := s.t.TempDir()
-		clitest.Must(s.t, os.WriteFile(filepath.Join(dir, "node"), []byte("#!/bin/sh\n"+script+"\n"), 0o700))
+		clitest.Must(s.t, fixture.WriteExecutable(filepath.Join(dir, "node"), []byte("#!/bin/sh\n"+script+"\n"), 0o700))
 		s.search = dir + ":" + s.search
 		s.ownRuntime()
 	}
@@ -298,7 +298,7 @@ func (s *movedGoal) removePython() {
 		os.Symlink("/usr/bin/python3.0", filepath.Join(env, "bin", "python"))))
 	_, body, _ := strings.Cut(string(script), "import ")
 	s.path = filepath.Join(env, "bin", "loopx")
-	clitest.Must(s.t, os.WriteFile(s.path, []byte("#!"+env+"/bin/python\nimport "+body), 0o700))
+	clitest.Must(s.t, fixture.WriteExecutable(s.path, []byte("#!"+env+"/bin/python\nimport "+body), 0o700))
 }
 
 // pasteRow repeats a Todo with its id, which LoopX tolerates and no store does.

@@ -3,9 +3,7 @@ package rig
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 
 	"github.com/stretchr/testify/require"
 
@@ -14,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/records/history"
+	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // Script bodies for InstallLoopX.
@@ -30,11 +29,8 @@ func (r *Rig) InstallLoopX(release, body string) {
 [ "$1" = --version ] && { echo loopx %s; exit; }
 %s
 `
-	// A child writes the file: a parallel test's fork would inherit our descriptor and cause ETXTBSY.
 	path := filepath.Join(r.TempDir(), "loopx")
-	write := exec.Command("sh", "-c", `cat >"$0" && chmod +x "$0"`, path)
-	write.Stdin = strings.NewReader(fmt.Sprintf(script, release, body))
-	require.NoError(r.T, write.Run())
+	require.NoError(r.T, fixture.WriteExecutable(path, fmt.Appendf(nil, script, release, body), 0o700))
 
 	r.Flow.LoopX = &loopx.Installation{Program: path, SkipCheck: body == ""}
 	_, err := r.Flow.LoopX.In(r.Flow.Registration.Project).Find(r.Context())
