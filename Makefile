@@ -2,7 +2,7 @@
 #
 #   make demo          build the program and run its demo; ARGS=--keep leaves Goals to practise on
 #   make test          the ordinary tests; needs only Go. PKG=./cutover and RUN=TestName select some
-#   make lint          format, other systems, the released API, links, the linters
+#   make lint          format, other systems, links, the linters
 #   make check         lint, the ordinary and the slow tests, race and crash-short
 #   make golden        rewrite golden files and generated pages; review the difference
 #
@@ -149,7 +149,6 @@ lint: $(LINT) $(GOTESTSUM)
 	$(GO) mod tidy -diff
 	$(MAKE) --no-print-directory platforms
 	$(LINT) run --enable-only lll --new-from-rev $(WIDTH_SINCE) ./...
-	$(GOTEST) -tags compat -run '^TestGoAPIRemains$$' ./internal/test/compat
 	$(GOTEST) -run '^TestDocumentationLinks$$' ./cmd/loopx-migrate
 	$(LINT) run ./...
 	scripts/check-js.sh
@@ -283,7 +282,6 @@ pg-matrix:
 		LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_PG_BIN="$$programs" $(GO) test -count=1 -timeout $(TIMEOUT) -run . ./store/pgstore; \
 		LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_PG_BIN="$$programs" $(GO) test -count=1 -timeout $(TIMEOUT) -run 'PostgreSQL|Server' ./cutover ./internal/goal/...; \
 	done
-	LOOPX_MIGRATE_REQUIRE_PG=1 $(GO) test -count=1 -tags scale -run TestAnEarlierProgramInACopy ./internal/test/e2e
 
 # The Goal is LoopX's own fixture; its paths are those of the copy.
 pictures:

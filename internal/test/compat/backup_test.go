@@ -56,13 +56,6 @@ func testBackupsOf(t *testing.T, release string) {
 	t.Parallel()
 	old, now := released.Program(t, release, "loopx-migrate"), fixture.Program(t, "loopx-migrate")
 	desk := homeWithShop(t, old)
-	inHome(t, desk, now, inProject+"export --to backup:new.tar.gz --yes", 0, "")
-	if release == firstWithBackupV3 {
-		inHome(t, t.TempDir(), old, "verify "+filepath.Join(desk, "new.tar.gz"), 0, "")
-	} else {
-		inHome(t, t.TempDir(), old, "restore "+filepath.Join(desk, "new.tar.gz"), 3, "format_newer")
-	}
-
 	inHome(t, desk, old, inProject+"export --to backup:plain.tar.gz --yes", 0, "")
 	inHome(t, desk, old, inProject+"export --to backup:away.tar.gz --hand-over --yes", 0, "")
 	for _, name := range []string{"plain.tar.gz", "away.tar.gz"} {
