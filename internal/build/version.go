@@ -11,9 +11,9 @@ const module = "github.com/loopx-project/loopx-migrate"
 
 // releaseNumber is the version of this source; a "-dev" suffix marks work towards that release. It is kept in the
 // source because Go takes versions only from tags, and has none under `go run` or outside a clone.
-const releaseNumber = "0.18.0-dev"
+const releaseNumber = "0.19.0-dev"
 
-// Version returns the version of this build, such as 0.18.0-dev+1a2b3c4d5e6f, and its VCS revision if that is
+// Version returns the version of this build, such as 0.19.0-dev+1a2b3c4d5e6f, and its VCS revision if that is
 // known.
 func Version() (version, revision string) {
 	info, known := debug.ReadBuildInfo()
