@@ -3,6 +3,7 @@
 //
 // The tests have the build tag interop. Run them with make interop, which first installs LoopX and two earlier
 // releases that write Markdown files. LOOPX_MIGRATE_INTEROP names another folder that the script installed into.
+// LOOPX_MIGRATE_INTEROP_LOOPX names the loopx of any virtual environment, to be tested instead of pip's newest.
 // Each LoopX command has a time limit and a private HOME and TMPDIR, and its background processes are stopped when
 // the tests end. With -short, the rollback test makes five new commits in its first round instead of fifty.
 //

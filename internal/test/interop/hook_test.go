@@ -19,7 +19,12 @@ import (
 // privateLoopX copies the installed LoopX, so that a test can install the hook into it or break it.
 func privateLoopX(t testing.TB) (program, sitePackages string) {
 	t.Helper()
-	original, err := filepath.EvalSymlinks(filepath.Dir(filepath.Dir(installed.loopx)))
+	return privateCopyOf(t, newest)
+}
+
+func privateCopyOf(t testing.TB, release string) (program, sitePackages string) {
+	t.Helper()
+	original, err := filepath.EvalSymlinks(environmentOf(release))
 	clitest.Must(t, err)
 	venv := filepath.Join(publicDir(t), "venv")
 	copyTree(t, original, venv)

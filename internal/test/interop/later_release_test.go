@@ -17,11 +17,11 @@ import (
 // imitate copies the installation of 2.1.1 as another release, with texts replaced in its sources, and returns its program.
 func imitate(t *testing.T, release string, replacements ...string) string {
 	t.Helper()
-	found, err := filepath.Glob(filepath.Join(environmentOf(newest), "lib", "*", "site-packages", "loopx"))
+	found, err := filepath.Glob(filepath.Join(environmentOf(packaged), "lib", "*", "site-packages", "loopx"))
 	clitest.Must(t, err)
 	prefix := t.TempDir()
 	packages := filepath.Join(prefix, "lib", "python3", "site-packages")
-	replacements = append(replacements, `__version__ = "`+newest+`"`, `__version__ = "`+release+`"`)
+	replacements = append(replacements, `__version__ = "`+packaged+`"`, `__version__ = "`+release+`"`)
 	used := map[string]bool{}
 	clitest.Must(t, filepath.WalkDir(found[0], func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
@@ -44,7 +44,7 @@ func imitate(t *testing.T, release string, replacements ...string) string {
 		t.Fatalf("only %v were found", used)
 	}
 	clitest.Must(t, os.Mkdir(filepath.Join(packages, "loopx-"+release+".dist-info"), 0o700))
-	python, path := filepath.Join(environmentOf(newest), "bin", "python"), filepath.Join(prefix, "bin", "loopx")
+	python, path := filepath.Join(environmentOf(packaged), "bin", "python"), filepath.Join(prefix, "bin", "loopx")
 	layFile(t, path, []byte("#!"+python+"\nimport sys\nsys.path.insert(0, '"+packages+"')\nfrom loopx.entrypoint import main\nsys.exit(main())\n"))
 	clitest.Must(t, os.Chmod(path, 0o700))
 	// Without bytecode each command would compile the package again.
@@ -66,14 +66,14 @@ func TestLaterRelease_Slow(t *testing.T) {
 	upgrade := func(d *installedGoal) { d.release, d.path = "2.4.1", later }
 
 	t.Run("Markdown", func(t *testing.T) {
-		d := installedMarkdownGoal(t, newest)
+		d := installedMarkdownGoal(t, packaged)
 		upgrade(d)
 		d.move(cutoverTo("sqlite:", "--writers-stopped")...)
 		d.works("sqlite_v0")
 	})
 
 	journal := func(t *testing.T) *installedGoal {
-		d := installedMarkdownGoal(t, newest)
+		d := installedMarkdownGoal(t, packaged)
 		d.ownImport()
 		upgrade(d)
 		d.works("file_v0")
@@ -100,10 +100,10 @@ func TestLaterRelease_Slow(t *testing.T) {
 		d.works("sqlite_v0")
 
 		d.wrap(`case "$*" in */file/*" todo add "*) echo '{"ok":false,"error":"disk on fire"}'; exit 1; esac; exec "$real" "$@"`)
-		if a := d.migrate("rollback"); a.Exit != 3 || !strings.Contains(a.Text, "disk on fire") || strings.Contains(a.Text, newest) {
+		if a := d.migrate("rollback"); a.Exit != 3 || !strings.Contains(a.Text, "disk on fire") || strings.Contains(a.Text, packaged) {
 			t.Errorf("want LoopX's message, and no advice to use a release that cannot read the head\n%s", a)
 		}
-		d.install(newest)
+		d.install(packaged)
 		if a := d.migrate("status", "--check-loopx"); !strings.Contains(a.Text, "upgrade LoopX to 2.3.0 or later") {
 			t.Errorf("want the advice to upgrade LoopX\n%s", a)
 		}

@@ -4,6 +4,7 @@ package interop
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -27,8 +28,8 @@ const (
 	runMark = "LOOPX_MIGRATE_INTEROP_RUN"
 )
 
-// installed is what the tests share: the release, and a private home for it.
-var installed struct{ loopx, home, mark string }
+// installed is what the tests share: the folder of the install script, the LoopX under test, and a private home.
+var installed struct{ folder, loopx, home, mark string }
 
 // TestMain prepares the home and ends what LoopX leaves running in the background.
 func TestMain(m *testing.M) {
@@ -59,10 +60,14 @@ func prepare() error {
 	if err != nil {
 		return err
 	}
-	installed.loopx = filepath.Join(folder, "loopx", "bin", "loopx")
-	if _, err := os.Stat(installed.loopx); err != nil {
+	installed.folder = folder
+	if _, err := os.Stat(earlier(packaged)); err != nil {
 		return fmt.Errorf("no LoopX is installed; run make interop: %w", err)
 	}
+	if errChosenLoopX != nil {
+		return fmt.Errorf("%s: %w", chosenLoopXVariable, errChosenLoopX)
+	}
+	installed.loopx = cmp.Or(chosenLoopX, earlier(packaged))
 	if installed.home, err = os.MkdirTemp("", "loopx-migrate-interop-"); err != nil {
 		return err
 	}

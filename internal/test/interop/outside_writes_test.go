@@ -4,7 +4,6 @@ package interop
 
 import (
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -23,7 +22,10 @@ type projectUser struct {
 // loopx runs a release of LoopX, the newest if empty.
 func (u projectUser) loopx(release, words string) clitest.Result {
 	u.T.Helper()
-	path := filepath.Join(installed.loopx, "../../..", strings.TrimSuffix("loopx-"+release, "-"), "bin/loopx")
+	path := installed.loopx
+	if release != "" {
+		path = earlier(release)
+	}
 	return u.RunJSON(slices.Concat([]string{path, "--format", "json"}, u.flags, strings.Fields(words), []string{"--goal-id", u.id})...)
 }
 

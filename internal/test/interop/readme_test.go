@@ -206,7 +206,7 @@ func TestREADMEOpening(t *testing.T) {
 	}
 	whole, err := os.ReadFile(filepath.Join("testdata", "cutover-all.txt"))
 	clitest.Must(t, err)
-	if screen != "$ "+typed+"\n"+string(whole)+"$" {
+	if screen != "$ "+typed+"\n"+strings.ReplaceAll(string(whole), packaged, newest)+"$" {
 		t.Errorf("want the screen\n%s\nand the terminal shows\n%s", whole, screen)
 	}
 	for project, kept := range map[string]string{"blog": "Write the outline", "shop": longText, "thesis": "Call the library"} {

@@ -21,7 +21,7 @@ type checkout struct{ program, coordination string }
 
 func newCheckout(t testing.TB) checkout {
 	t.Helper()
-	return newCheckoutOf(t, newest)
+	return newCheckoutOf(t, packaged)
 }
 
 func newCheckoutOf(t testing.TB, release string) checkout {

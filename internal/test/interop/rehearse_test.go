@@ -17,11 +17,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
-// earlier is an earlier release of LoopX, which writes legacy files.
-func earlier(version string) string {
-	return filepath.Join(filepath.Dir(filepath.Dir(filepath.Dir(installed.loopx))), "loopx-"+version, "bin", "loopx")
-}
-
 // rehearse rehearses a Goal with a LoopX that works on the copies, and sees that the source is
 // left alone to the byte. The report is nil without one.
 func rehearse(t *testing.T, dir, goal, loopx string, words ...string) (clitest.Result, *evidence.Rehearsal) {
@@ -66,7 +61,7 @@ func TestRehearsalWithLoopX_Slow(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			a, report := rehearse(t, fixture.Copy(t, name), c.goal, installed.loopx, "--arms", c.arms)
-			if a.Exit != 0 || report == nil || report.Result != evidence.Passed || report.Environment.LoopX != "2.1.1" {
+			if a.Exit != 0 || report == nil || report.Result != evidence.Passed || report.Environment.LoopX != newest {
 				t.Fatalf("%d %s", a.Exit, a.Text)
 			}
 			if reads, works := strings.Join(checked(report, "loopx_reads"), " "), strings.Join(checked(report, "loopx_works"), " "); reads != c.reads || works != c.works {

@@ -15,10 +15,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
-const newest = "2.1.1"
-
 // shortReleases are those that the short form runs; LOOPX_MIGRATE_LONG=1 runs all.
-var shortReleases = []string{"1.2.0", newest}
+var shortReleases = []string{"1.2.0", packaged, newest}
 
 func available(releases ...string) bool {
 	return fixture.Long() || !slices.ContainsFunc(releases, func(r string) bool { return r != "" && !slices.Contains(shortReleases, r) })

@@ -70,7 +70,7 @@ func newSession(t testing.TB, program string, env ...string) *loopx.Session {
 // withoutSelfScan gives an earlier release's quota command an empty folder to scan for private material. By default
 // it scans LoopX's own source, which takes several seconds and does not depend on the Goal.
 func withoutSelfScan(program string, args []string) []string {
-	isEarlier := strings.HasPrefix(program, environmentOf(newest)+"-")
+	isEarlier := strings.HasPrefix(program, environmentOf(packaged)+"-")
 	if !isEarlier || !slices.Contains(args, "quota") {
 		return args
 	}
@@ -81,7 +81,8 @@ func withoutSelfScan(program string, args []string) []string {
 // benchmarks. Wrappers and private copies start a new Python, as do the commands of users and hosts.
 func runLoopX(t testing.TB, argv []string) clitest.Result {
 	t.Helper()
-	if _, isBenchmark := t.(*testing.B); isBenchmark || !strings.HasPrefix(argv[0], environmentOf(newest)) {
+	isUnchanged := argv[0] == installed.loopx || strings.HasPrefix(argv[0], environmentOf(packaged))
+	if _, isBenchmark := t.(*testing.B); isBenchmark || !isUnchanged {
 		return testHost(t).RunJSON(argv...)
 	}
 	installation := (&loopx.Installation{Timeout: patience}).In(t.TempDir())

@@ -48,7 +48,7 @@ func environmentOf(release string) string {
 }
 
 func nodeFolder() string {
-	return filepath.Join(filepath.Dir(environmentOf(newest)), "node", "node_modules", "node")
+	return filepath.Join(installed.folder, "node", "node_modules", "node")
 }
 
 var pinned = []string{"0.5.2", "1.2.0", newest}

@@ -29,7 +29,7 @@ func TestUserInstallRunsInAnotherHome(t *testing.T) {
 		os.MkdirAll(filepath.Join(bin, "..", "lib", "python", "site-packages", "loopx-"+newest+".dist-info"), 0o700)))
 	s, err := (&loopx.Installation{Program: filepath.Join(bin, "loopx")}).Isolated(t.Context())
 	clitest.Must(t, err)
-	if release, err := s.Version(t.Context()); err != nil || release != newest {
+	if release, err := s.Version(t.Context()); err != nil || string(release) != newest {
 		t.Errorf("%q: %v (%v)", release, err, errors.Unwrap(err))
 	}
 	clitest.Must(t, s.Close())
