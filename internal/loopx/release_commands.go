@@ -6,6 +6,10 @@ var (
 	archivesOnCompletion = releaseRange{since: "2.3.0"}
 )
 
+// ScopesConflictUntil is the first release in which leases of different Todos may have overlapping write scopes. From
+// then on, the lease that comes with a claim has none.
+const ScopesConflictUntil Release = "2.4.1"
+
 // LeasesOnClaim reports whether an agent that claims a Todo for itself also gets its lease.
 func (r Release) LeasesOnClaim() bool { return r.inRange(leasesOnClaim) }
 

@@ -3,6 +3,8 @@ package commandcheck
 import (
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 )
 
@@ -30,6 +32,10 @@ func (p *Prober) claimWithLease(id string, scopes []string) command {
 		args: p.claim(id).with(keyFlag, acquiredKey).args,
 		effect: func(seen observation) effect {
 			lease := merge(anyActiveLease(id), fields{"idempotency_key": acquiredKey, "write_scopes": scopes})
+			hasScopes := len(canonical.Texts(seen.after.Leases.Of(id)["write_scopes"])) > 0
+			if !hasScopes && !p.Release.IsBetween("", loopx.ScopesConflictUntil) {
+				lease["write_scopes"] = anyValue{}
+			}
 			return effect{
 				todos:  map[string]fields{id: merge(touched(seen), fields{"claimed_by": check.Agent})},
 				leases: map[string]fields{id: lease},

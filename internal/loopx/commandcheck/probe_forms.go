@@ -117,5 +117,9 @@ func againWith(flag, value string) form {
 
 // overlapping asks for a scope while another Todo's lease has one that overlaps it.
 func overlapping(asked, held string) form {
-	return wrong("for "+asked+" while "+held+" is held", setFlag("--write-scope", asked), holdScope(held))
+	return onHeldScope("for "+asked+" while "+held+" is held", setFlag("--write-scope", asked), holdScope(held))
+}
+
+func onHeldScope(name string, edits ...edit) form {
+	return wrong(name, edits...).before(loopx.ScopesConflictUntil)
 }

@@ -95,7 +95,7 @@ func (p *Prober) listClaimCommands() []probedCommand {
 		name:    notchecked.Claim + " " + keyFlag,
 		sample:  []edit{unclaim, removeLease, setTodo(fields{"required_write_scopes": []string{"src/**"}})},
 		build:   func(id string) command { return p.claimWithLease(id, []string{"src/**"}) },
-		further: []form{rivalsLease, waitingTodo, inSoftClaim, wrong("for a held scope", holdScope("src/**"))},
+		further: []form{rivalsLease, waitingTodo, inSoftClaim, onHeldScope("for a held scope", holdScope("src/**"))},
 	}}
 }
 
