@@ -56,7 +56,7 @@ func (pl planner) previewNotesOnOptions() (notes []Note) {
 	if rehearsed := pl.r.Demand.Rehearsed; rehearsed != nil && rehearsed.GoalID == pl.f.Place.GoalID() {
 		notes = append(notes, repeatChanges(rehearsed)...)
 	}
-	return append(notes, pl.previewNotesOnOpenTurns()...)
+	return notes
 }
 
 func repeatChanges(rehearsed *hold.Rehearsed) (notes []Note) {

@@ -229,19 +229,6 @@ func TestPreviewDoesNotClaimToEndARollbackThatPruneHasEnded(t *testing.T) {
 	user.Expect("loopx-migrate rollback", 3, "cutover --to markdown")
 }
 
-func TestPreviewOfAMoveNotesSavedTurns(t *testing.T) {
-	t.Parallel()
-	user := openMigratedHome(t)
-	const folder = "~/.loopx/goals/bakery/checkpoint-contexts/ana"
-	user.Sh("mkdir -p " + folder + " && touch " + folder + "/.DS_Store")
-	assert.NotContains(t, user.Sh("loopx-migrate cutover --to file"), "Open turns")
-
-	user.Sh("touch " + folder + "/1.json " + folder + "/2.json")
-	for _, command := range []string{"cutover --to file", "cutover --all --to file", "freeze --to file", "rollback"} {
-		assert.Equal(t, 1, strings.Count(user.Shell("loopx-migrate "+command).Text, "Open turns"), command)
-	}
-}
-
 func TestStrictStatusFailsForWhatTheOwnerCanEnd(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ cause, says, cure string }{
