@@ -18,12 +18,14 @@ import (
 
 // Node describes a Node.js installation. Version is empty if no working one was found.
 type Node struct {
-	Path    string // as found on PATH
+	Path    string // as LoopX finds it
 	Version string
 	SQLite  string // the version of its SQLite library, or "none"
 
 	behindShim string          // the executable, if Path is a shim or a wrapper
 	as         *system.Account // the account that ran the shim, if not this process's user
+
+	isConfigured bool // LOOPX_NODE_BIN has chosen it
 
 	// These say why it has no Version.
 	wasNotAsked, badOptions bool
@@ -38,15 +40,27 @@ func nodeFromQueryError(ctx context.Context, err error) Node {
 }
 
 func (n Node) describeFailure() (cause, remedy string) {
-	if n.badOptions {
+	switch {
+	case n.badOptions:
 		return "the node on PATH does not start with this NODE_OPTIONS", nodeOptionsRemedy
+	case n.isConfigured:
+		return nodeVariable + " names no working node", n.replacementRemedy()
 	}
-	return "there is no working node on PATH", nodeRemedy
+	return "there is no working node on PATH", n.replacementRemedy()
+}
+
+// replacementRemedy says how to give LoopX another Node.js than this one.
+func (n Node) replacementRemedy() string {
+	if n.isConfigured {
+		return nodeVariableRemedy
+	}
+	return nodeRemedy
 }
 
 const (
-	nodeRemedy        = "put a current Node.js 24 first on PATH"
-	nodeOptionsRemedy = "correct or unset NODE_OPTIONS"
+	nodeRemedy         = "put a current Node.js 24 first on PATH"
+	nodeVariableRemedy = "set " + nodeVariable + " to a current Node.js 24, or unset it"
+	nodeOptionsRemedy  = "correct or unset NODE_OPTIONS"
 )
 
 // Remedy returns the remedy of a problem to which that of its reason code does not apply, or "".
@@ -71,13 +85,14 @@ func BlamesNode(r *Report) bool {
 	return r.Unusable() && (r.Reason == NodeTooOld || r.source == InNode)
 }
 
-// Node is the Node.js that LoopX starts in the project: the first on the PATH of its process.
+// Node is the Node.js that LoopX starts in the project.
 func (i *Installation) Node(ctx context.Context) Node {
 	p, _ := i.Find(ctx) // without LoopX it is the first on the user's PATH
 	l := i.lockProjectCache()
 	defer l.Unlock()
 	if l.node == nil {
-		node := i.findNode(ctx, i.processSearchPath(p))
+		node := i.findNode(ctx, p)
+		node.isConfigured = p.configuredNode() != ""
 		if ctx.Err() != nil {
 			return node
 		}
@@ -98,8 +113,8 @@ func isUnchangedFile(a, b os.FileInfo) bool {
 	return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
 }
 
-func (i *Installation) findNode(ctx context.Context, search string) (node Node) {
-	path, err := i.lookPath("node", search)
+func (i *Installation) findNode(ctx context.Context, p Program) (node Node) {
+	path, err := i.locateNode(p)
 	if err != nil {
 		return node
 	}
@@ -115,7 +130,7 @@ func (i *Installation) findNode(ctx context.Context, search string) (node Node) 
 	for _, as := range i.accountsToTry() {
 		var answered string
 		node, answered = queryNode(ctx, path, func(cmd *exec.Cmd) {
-			cmd.Dir, cmd.Env = i.Dir(), append(userEnvironment(as), "PATH="+search)
+			cmd.Dir, cmd.Env = i.Dir(), append(userEnvironment(as), "PATH="+i.processSearchPath(p))
 			if as != nil {
 				cmd.Dir = i.projectDir()
 				system.As(cmd, *as)
@@ -163,13 +178,13 @@ func (i *Installation) NodeProblem(ctx context.Context) *Problem {
 	if i.AdmitsSQLite == nil {
 		return nil
 	}
-	const remedy = "; " + nodeRemedy
 	switch node := i.Node(ctx); {
 	case node.wasNotAsked: // a timeout or a limit of this process is no evidence of a problem
 	case node.Version == "":
 		return new(node.toProblem())
 	case !i.AdmitsSQLite(node.SQLite):
-		return &Problem{NodeTooOld, fmt.Sprintf("LoopX cannot open SQLite with Node.js %s (SQLite library: %s)%s", node.Version, node.SQLite, remedy)}
+		const format = "LoopX cannot open SQLite with Node.js %s (SQLite library: %s); %s"
+		return &Problem{NodeTooOld, fmt.Sprintf(format, node.Version, node.SQLite, node.replacementRemedy())}
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // minimumNode is the oldest Node.js that LoopX starts its background process with, newest release first.
-var minimumNode = []struct{ since, node Release }{{"1.2.0", "22.22.3"}, {"0.5.2", "22.6.0"}}
+var minimumNode = []struct{ since, node Release }{{"2.4.3", "24.21.0"}, {"1.2.0", "22.22.3"}, {"0.5.2", "22.6.0"}}
 
 // Lacks returns the texts of [FindMissingPrerequisite].
 func (i *Installation) Lacks(ctx context.Context, p Program) (cause, remedy string) {
@@ -44,9 +44,10 @@ func FindMissingPrerequisite(ctx context.Context, i *Installation, p Program) Fa
 		if node.wasNotAsked || node.Version != "" && !Release(node.Version).before(needs.node) {
 			break
 		}
+		node.isConfigured = p.configuredNode() != ""
 		found, remedy := node.describeFailure()
 		if node.Version != "" {
-			found = "the one on PATH is " + node.Version
+			found = "the one that it finds is " + node.Version
 		}
 		cause := fmt.Sprintf("%s needs Node.js %s or later, and %s", name, needs.node, found)
 		return Fault{Cause: cause, Remedy: remedy, Source: InNode}
@@ -61,7 +62,7 @@ var nodeVersionCache sync.Map
 // nodeVersion is a faster Node that may leave SQLite empty. A real executable answers --version without starting its
 // engine, in a tenth of the time, and gives the same answer in every project.
 func (i *Installation) nodeVersion(ctx context.Context, p Program) Node {
-	path, err := i.lookPath("node", i.processSearchPath(p))
+	path, err := i.locateNode(p)
 	if err != nil {
 		return Node{}
 	}

@@ -24,7 +24,10 @@ func TestLacksPythonOrNode(t *testing.T) {
 	for _, c := range []struct{ release, firstLines, node, want string }{
 		{"2.1.1", "#!/bin/sh", "24.1.0", ""},
 		{"2.1.1", "#!/bin/sh", "22.22.3", ""},
-		{"2.1.1", "#!/bin/sh", "22.22.2", "needs Node.js 22.22.3 or later, and the one on PATH is 22.22.2"},
+		{"2.1.1", "#!/bin/sh", "22.22.2", "needs Node.js 22.22.3 or later, and the one that it finds is 22.22.2"},
+		{"2.4.2", "#!/bin/sh", "22.22.3", ""},
+		{"2.4.3", "#!/bin/sh", "24.20.0", "needs Node.js 24.21.0 or later"},
+		{"2.4.10", "#!/bin/sh", "24.21.0", ""},
 		{"2.1.1", "#!/bin/sh", "", "there is no working node"},
 		{"0.5.2", "#!/bin/sh", "22.6.0", ""},
 		{"0.5.2", "#!/bin/sh", "20.19.0", "needs Node.js 22.6.0"},

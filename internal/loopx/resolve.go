@@ -188,7 +188,8 @@ func (s *Session) isolateEnvironment(path string, seen *pythonProcess, node Node
 	if home := getenv(s.Env, "HOME"); home != "" && seen == nil { // a wrapper hides its Python, so this is a guess
 		env = append(env, "PYTHONUSERBASE="+filepath.Join(home, ".local"))
 	}
-	for _, name := range []string{"PYTHONUSERBASE", "PYTHONPATH", compileCache, "SYSTEMROOT", "APPDATA", "PATHEXT"} {
+	kept := []string{"PYTHONUSERBASE", "PYTHONPATH", compileCache, nodeVariable, "SYSTEMROOT", "APPDATA", "PATHEXT"}
+	for _, name := range kept {
 		if value := getenv(s.Env, name); value != "" {
 			env = append(env, name+"="+value)
 		}
@@ -197,6 +198,9 @@ func (s *Session) isolateEnvironment(path string, seen *pythonProcess, node Node
 		for name, value := range seen.Env {
 			env = append(env, name+"="+value)
 		}
+	}
+	if node.isConfigured && node.Path != "" {
+		env = append(env, nodeVariable+"="+cmp.Or(node.behindShim, node.Path))
 	}
 	s.Env, s.workDir = append(env, "PATH="+path), s.home
 }

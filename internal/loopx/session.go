@@ -114,6 +114,9 @@ func (i *Installation) Session(p Program, as *system.Account) (*Session, error) 
 		return nil, errors.Join(err, system.RemoveAll(dir))
 	}
 	s.Env = slices.Concat([]string{"HOME=" + s.home}, userEnvironment(s.as), []string{"PATH=" + i.searchPath()}, s.fixedEnv())
+	if node := os.Getenv(nodeVariable); node != "" { // like PATH, it also applies to another account
+		s.Env = append(s.Env, nodeVariable+"="+node)
+	}
 	s.needsCleanShutdown.Store(getenv(s.Env, compileCache) != "")
 	return s, nil
 }

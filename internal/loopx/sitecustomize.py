@@ -12,7 +12,7 @@ def report():
     import json
     import site
 
-    names = ("PATH", "PYTHONHOME", "LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "LOOPX_RELEASE_ROOT")
+    names = ("PATH", "PYTHONHOME", "LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "LOOPX_RELEASE_ROOT", "LOOPX_NODE_BIN")
     env = {name: os.environ[name] for name in names if name in os.environ}
     paths = os.environ.get("PYTHONPATH", "").split(os.pathsep)
     env["PYTHONPATH"] = os.pathsep.join(os.path.abspath(p) for p in paths if p and p != HERE)
