@@ -22,6 +22,8 @@ type Lines struct {
 	Goal    string   // the id of the Goal, if it is known
 	Tenant  string   // the tenant that the flags name, if any
 	Placed  bool     // the flags identify a Goal and its location
+	// SkipsLoopXCheck is the value of --no-loopx-check, wherever it came from.
+	SkipsLoopXCheck bool
 	// Served returns the Goal's PostgreSQL server and tenant. Each is empty if it is unknown.
 	Served func() (url, tenant string)
 	// TakesConfirm reports whether the command that these words begin has --confirm.
@@ -74,10 +76,22 @@ func (l Lines) globalsOfNext(a *Answer, next []string) []string {
 	}
 	own := cmdline.Line{Globals: cmdline.Split(next).Globals}
 	globals := cmdline.Split(l.Globals).WithoutFunc(func(o cmdline.Option) bool { return own.Has(o.Name) })
+	if l.SkipsLoopXCheck && cmdline.Split(next).Has("check-loopx") {
+		globals = withLoopXCheck(globals)
+	}
 	if a.Refusal != nil && a.Refusal.Reason == "timeout" {
 		globals = withLongerTimeout(globals)
 	}
 	return globals.Argv()
+}
+
+// withLoopXCheck undoes --no-loopx-check, which was typed or else comes from a variable or a file.
+func withLoopXCheck(globals cmdline.Line) cmdline.Line {
+	const off = "no-loopx-check"
+	if globals.Has(off) {
+		return globals.Without(off)
+	}
+	return globals.WithGlobal(off, "false")
 }
 
 // withLongerTimeout returns the global flags with a --timeout that has room for the command that exceeded it.

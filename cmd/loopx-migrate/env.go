@@ -294,6 +294,7 @@ func (e *env) commandFormatter() answer.Lines {
 			url, tenant = g.Served(g.postgres, g.tenant)
 			return pgurl.Conceal(url), tenant
 		},
-		TakesConfirm: func(words []string) bool { return e.rootCommand().find(words).hasFlag("confirm") },
+		TakesConfirm:    func(words []string) bool { return e.rootCommand().find(words).hasFlag("confirm") },
+		SkipsLoopXCheck: g.installation != nil && g.installation.SkipCheck,
 	}
 }
