@@ -216,14 +216,16 @@ func TestRegistryEntry(t *testing.T) {
 	}
 }
 
-// TestContractIsLoopXs: the field list is the one that LoopX 2.1.1 stores, and the older
-// list of the fixtures without what 2.1.1 added.
+// TestContractIsLoopXs: the field list is the one that LoopX 2.1.1 stores with what later releases added, and the
+// older list of the fixtures without what 2.1.1 added.
 func TestContractIsLoopXs(t *testing.T) {
 	var stored []string
 	for _, field := range elements(members(members(storedHead(t, "small", "imported.json"))["todo_read_model"])["contract_fields"]) {
 		stored = append(stored, text(field))
 	}
-	ours := heads.LegacyContract().Fields
+	later := strings.Fields(`material_change_scope material_change_scope_generations created_at
+		supervise_recommendation`)
+	ours := slices.DeleteFunc(heads.LegacyContract().Fields, func(f string) bool { return slices.Contains(later, f) })
 	if !slices.Equal(ours, stored) {
 		t.Errorf("ours %v, LoopX's %v", ours, stored)
 	}
@@ -231,7 +233,7 @@ func TestContractIsLoopXs(t *testing.T) {
 	if !slices.Equal(slices.DeleteFunc(ours, func(f string) bool { return f == "completion_receipt_id" }), older) {
 		t.Error("the older list differs by more than completion_receipt_id")
 	}
-	if native := heads.NativeContract(); len(native.Fields) != 68 || slices.Contains(native.Fields, "index") {
+	if native := heads.NativeContract(); len(native.Fields) != 72 || slices.Contains(native.Fields, "index") {
 		t.Errorf("%v", native.Fields)
 	}
 }

@@ -36,6 +36,10 @@ var addedFields = []addedField{
 	{revision: 1, name: "completion_validation_revision_history", after: "completion_validation_revision"},
 	{revision: 2, name: "completion_result", after: "completion_turn_key"},
 	{revision: 3, name: "completion_receipt_id", after: "completion_recovery"},
+	{revision: 4, name: "material_change_scope", after: "material_change_generation"},
+	{revision: 4, name: "material_change_scope_generations", after: "material_change_scope"},
+	{revision: 5, name: "created_at", after: "reason"},
+	{revision: 6, name: "supervise_recommendation", after: "decision_scope_outcomes"},
 }
 
 // importRevision is what an import declares unless a Todo has a later field. It must never be raised: LoopX 2.1.1

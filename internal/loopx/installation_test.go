@@ -58,10 +58,6 @@ func TestReleasesThatWereOnlyRead(t *testing.T) {
 			t.Errorf("%s: read %v, tested %v", release, release.Read(), release.Known())
 		}
 	}
-	scoped := Layout{Kind: "sqlite", Fields: []string{"material_change_scope", "material_change_scope_generations"}}
-	if p := Newest.Problem(scoped); p == nil || !strings.HasSuffix(p.Detail, "upgrade LoopX to 2.3.0 or later") || Release("2.4.1").Problem(scoped) != nil {
-		t.Errorf("%+v", p)
-	}
 }
 
 func TestNodeIsAskedOnceForAllProjects(t *testing.T) {

@@ -35,6 +35,7 @@ var (
 	storeLeases    = releaseRange{since: "1.1.0"}
 	namesLockHost  = releaseRange{since: "1.2.0"}
 	replaysCommits = releaseRange{since: "1.2.2"}
+	shortensState  = releaseRange{since: "2.3.0"}
 	// What makes quota should-run refuse a turn.
 	needsStateFile = releaseRange{since: "2.0.0"}
 	needsWholeRuns = releaseRange{since: "0.5.4"}
@@ -61,14 +62,16 @@ var (
 		"completion_validation_revision_history": "1.2.0",
 		"completion_result":                      "1.2.0",
 		"completion_receipt_id":                  "1.3.0",
+		"material_change_scope":                  "2.4.0",
+		"material_change_scope_generations":      "2.4.0",
+		"created_at":                             "2.4.2",
+		"supervise_recommendation":               "2.4.10",
 	}
 	// The last patch release of each series.
 	testedSeries = []Release{"1.0.5", "1.1.0", "1.2.4", "1.3.1", "1.4.2", "2.0.0", Newest}
 
 	// The rest of the table is read from LoopX's source and release notes, and has not been run.
 	seriesFromSource = []Release{"2.2.0", "2.3.0", "2.4.1"}
-	// It is only inferred that these fields are new in 2.3, so 2.2 is not refused for them; a trial on a copy decides.
-	fieldsFromSource = map[string]Release{"material_change_scope": "2.3.0", "material_change_scope_generations": "2.3.0"}
 )
 
 // numbers returns the major, minor and patch numbers. A suffix such as "rc1" is ignored.
@@ -144,6 +147,15 @@ func (r Release) NeedsWholeRunHistory() bool { return r.inRange(needsWholeRuns) 
 // LimitsRequests reports whether the release has the limit of hold.PlanningLimit.
 func (r Release) LimitsRequests() bool { return r.inRange(limitsRequests) }
 
+// ShortensStateFile reports whether the release writes, and accepts, a state file that leaves out parts of the Todos.
+func (r Release) ShortensStateFile() bool { return r.inRange(shortensState) }
+
+// SetsCreationTime reports whether the release gives each new Todo the field created_at.
+func (r Release) SetsCreationTime() bool {
+	since, isKnown := todoFieldSince["created_at"]
+	return isKnown && !r.before(since)
+}
+
 // NeedsOldestFormats reports whether the release cannot read the writer fence
 // or the field list that LoopX's own import writes.
 func (r Release) NeedsOldestFormats() bool { return r.before(fenceSince[fence.ColdImportFenceSchema]) }
@@ -215,9 +227,6 @@ func (r Release) Problem(l Layout) *Problem {
 		return problem(JournalOutdated, "cannot open a journal in format v0; migrate the Goal to SQLite, or run loopx authority-archive upgrade --execute")
 	}
 	if unknown := unknownFields(l.Fields); len(unknown) > 0 && r.Known() {
-		if since := fieldsFromSource[unknown[0]]; since != "" && !slices.ContainsFunc(unknown, func(field string) bool { return fieldsFromSource[field] == "" }) {
-			return problem(TooOld, "does not know the Todo field "+unknown[0]+"; upgrade LoopX to "+string(since)+" or later")
-		}
 		return problem(TooOld, "does not know the Todo field "+unknown[0]+"; upgrade to the LoopX that wrote it, which is newer than "+string(Newest))
 	}
 	// The first unmet requirement is the reason; the suggested release must meet all of them.

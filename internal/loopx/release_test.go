@@ -108,3 +108,20 @@ func TestFind(t *testing.T) {
 		}
 	}
 }
+
+func TestLaterFieldNeedsItsRelease(t *testing.T) {
+	for field, r := range map[string]struct{ last, first Release }{
+		"material_change_scope":             {"2.3.0", "2.4.0"},
+		"material_change_scope_generations": {"2.1.1", "2.4.0"},
+		"created_at":                        {"2.4.1", "2.4.2"},
+		"supervise_recommendation":          {"2.4.9", "2.4.10"},
+	} {
+		layout := Layout{Kind: authority.KindSQLite, Fields: []string{field}}
+		if p := r.last.Problem(layout); p == nil || !strings.HasSuffix(p.Detail, "to "+string(r.first)+" or later") {
+			t.Errorf("%s with %s: %+v, want the advice to install %s", r.last, field, p, r.first)
+		}
+		if p := r.first.Problem(layout); p != nil {
+			t.Errorf("%s with %s: %+v", r.first, field, p)
+		}
+	}
+}

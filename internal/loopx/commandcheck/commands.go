@@ -72,8 +72,8 @@ func touchedByHolder(seen observation, id string) fields {
 	return merge(touched(seen), fields{"last_actor_agent_id": holderOf(seen.before, id)})
 }
 
-func newTodo(seen observation, wording fields, class string) fields {
-	return merge(touched(seen), wording, fields{
+func (r *runner) newTodo(seen observation, wording fields, class string) fields {
+	todo := merge(touched(seen), wording, fields{
 		"role":           "agent",
 		"status":         "open",
 		"done":           false,
@@ -85,6 +85,10 @@ func newTodo(seen observation, wording fields, class string) fields {
 		"index":          anyValue{},
 		"created_by":     optional{check.Agent},
 	})
+	if r.Release.SetsCreationTime() {
+		todo["created_at"] = seen.timeAfter(0)
+	}
+	return todo
 }
 
 var capabilities = []string{"filesystem_write", "shell"}
@@ -106,7 +110,7 @@ const successorRepository = "git:example.org/bakery/oven"
 
 // newSuccessor is newTodo for the Todo that successorFlags create after the one with the given id.
 func (r *runner) newSuccessor(seen observation, id, text string) fields {
-	todo := newTodo(seen, successorWording(text), r.Samples.class)
+	todo := r.newTodo(seen, successorWording(text), r.Samples.class)
 	return merge(todo, touchedByHolder(seen, id), fields{
 		"created_by":            holderOf(seen.before, id),
 		"action_kind":           "review",
@@ -158,7 +162,7 @@ func (r *runner) addWith(text, class string, details fields, flags ...string) co
 	return command{
 		args: append([]string{"todo", "add", "--role", "agent", "--task-class", class, "--text", text}, flags...),
 		effect: func(seen observation) effect {
-			todo := merge(newTodo(seen, r.wording(text), class), details)
+			todo := merge(r.newTodo(seen, r.wording(text), class), details)
 			return effect{todos: map[string]fields{findNewTodo(seen.before, seen.after, text): todo}}
 		},
 	}

@@ -151,3 +151,28 @@ func TestSamplesLeaveTheGoalsTodosAloneWhateverTheirIDs(t *testing.T) {
 		assert.Equal(t, string(todo.Text), string(head.Of(twice).Todos.Text(todo.TodoID)))
 	}
 }
+
+func TestNewTodoHasACreationTimeFromLoopX242(t *testing.T) {
+	const created = `"created_at":"2027-01-08T10:30:35.473413+00:00",`
+	at := time.Date(2027, 1, 8, 10, 30, 35, 0, time.UTC)
+	for name, c := range map[string]struct {
+		release      loopx.Release
+		fields, want string
+	}{
+		"set":               {"2.4.2", created, ""},
+		"missing":           {"2.4.2", "", "todo_d: created_at"},
+		"another day":       {"2.4.2", strings.Replace(created, "-08", "-07", 1), "todo_d: created_at"},
+		"not yet":           {"2.4.1", "", ""},
+		"and a later field": {"9.0.0", created + `"mood":"fine",`, ""},
+	} {
+		added := `"todos":[{` + c.fields + `"todo_id":"todo_d","role":"agent","status":"open","done":false,
+			"archive_state":"active","task_class":"blocker","updated_at":"2027-01-08T10:30:35Z"},`
+		seen := observation{before: parseHead(t), after: parseHead(t, `"todos":[`, added), began: at, ended: at}
+		r := runner{Copy: Copy{Release: c.release}}
+		var o Outcome
+
+		judge(&o, seen, effect{todos: map[string]fields{"todo_d": r.newTodo(seen, nil, "blocker")}})
+
+		assert.Equal(t, c.want, strings.Join(listDifferences(o), ", "), name)
+	}
+}
