@@ -107,9 +107,6 @@ func (i *Inspection) updateStateAndNextSteps(holds []hold.Hold) {
 // PreviewNextStep previews the command that an inspection suggests first, so that inspect reports the same obstacles
 // as that command would. It adds the preview's holds to the inspection, and returns any other refusal.
 func (f *Flow) PreviewNextStep(ctx context.Context, inspection *Inspection) error {
-	if err := f.dropHoldIfLoopXReadsFields(ctx, inspection); err != nil {
-		return err
-	}
 	if len(inspection.Next) == 0 || migrationCommands()[inspection.Next[0].Do.Command].plan == nil {
 		return nil
 	}

@@ -178,9 +178,14 @@ func assertCutoverFailsItsCheck(r *rig.MarkdownRig, cause string) {
 // commitUnknownTodoField commits a head of a future LoopX to the journal, and returns it.
 func commitUnknownTodoField(r *rig.Rig) string {
 	r.Helper()
+	return commitReviewers(r, `"updated_at","reviewers","superseded_by"`)
+}
+
+// commitReviewers gives a Todo that field, and declares some fields in place of updated_at and superseded_by.
+func commitReviewers(r *rig.Rig, declared string) string {
+	r.Helper()
 	current := r.ReadHead(authority.KindFile)
-	head := heads.Of(bytes.Replace(current.Projection,
-		[]byte(`"updated_at","superseded_by"`), []byte(`"updated_at","reviewers","superseded_by"`), 1))
+	head := heads.Of(bytes.Replace(current.Projection, []byte(`"updated_at","superseded_by"`), []byte(declared), 1))
 	todo := canonical.MapOf(head.Todos[0].Text)
 	todo["reviewers"] = []byte(`[{"weight":0.5}]`)
 	head.Todos[0].Text = todo.Spell()
@@ -199,17 +204,23 @@ func commitUnknownTodoField(r *rig.Rig) string {
 	return string(projection)
 }
 
-func TestUnknownTodoFieldHoldsTheMove(t *testing.T) {
+func TestFieldListOfNoReleaseHoldsTheMove(t *testing.T) {
+	fixture.SkipIfShort(t)
+	t.Parallel()
+	r := rig.NewFull(t, "promoted-1.2.4")
+	commitReviewers(r, `"reviewers","superseded_by"`)
+
+	requireHoldSaying(r, rig.CutoverAccepting(), "contract_unknown", "no list that LoopX released")
+}
+
+func TestUnknownTodoFieldHoldsTheMoveForALoopXThatLacksIt(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
 	r := rig.NewFull(t, "promoted-1.2.4")
 	commitUnknownTodoField(r)
-
 	r.InstallLoopX("2.1.1", "")
-	requireHoldSaying(r, rig.CutoverAccepting("contract_unknown"), loopx.TooOld, "reviewers")
 
-	r.InstallLoopX("2.4.0", "")
-	requireHoldSaying(r, rig.CutoverAccepting(), "contract_unknown", "newer LoopX")
+	requireHoldSaying(r, rig.CutoverAccepting(), loopx.TooOld, "reviewers")
 }
 
 func TestUnknownTodoFieldSurvivesMigrationAndRollback_Slow(t *testing.T) {
@@ -217,9 +228,9 @@ func TestUnknownTodoFieldSurvivesMigrationAndRollback_Slow(t *testing.T) {
 	t.Parallel()
 	r := rig.NewFull(t, "promoted-1.2.4")
 	want := commitUnknownTodoField(r)
-	r.InstallLoopX("2.4.0", "")
+	r.InstallLoopX("9.0.0", "")
 
-	r.Run(rig.CutoverAccepting("contract_unknown"))
+	r.Run(rig.CutoverAccepting())
 	assert.Equal(t, want, string(r.ReadHead(authority.KindSQLite).Projection), "the migration changed the head")
 
 	r.Run(rig.RollbackRequest())

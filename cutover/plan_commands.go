@@ -45,7 +45,7 @@ func (pl planner) planImport(ctx context.Context) (p Plan, err error) {
 		if err := pl.checkSameTarget(); err != nil {
 			return Plan{}, err
 		}
-		p, err = pl.planImportFromLiveSource(ctx)
+		p, err = pl.planFromLiveSource(ctx) // no agent uses the copy yet, so LoopX is not checked
 	} else {
 		p = pl.newPlan()
 		err = errors.Join(side.RefuseToFollowFrozen(pl.r.Follow), checkStillFrozen(pl.seen, m), pl.checkSameTarget())

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
@@ -94,53 +93,6 @@ func (pl planner) startLoopXEarly(ctx context.Context, c check.Checker, to autho
 	}
 }
 
-// planImportFromLiveSource is planFromLiveSource for an import. No agent uses the copy yet, so an
-// incompatible LoopX causes no hold. If the plan has a hold about unknown Todo fields, the installed LoopX is
-// tried on a disposable copy, and the hold is removed if LoopX reads that copy.
-func (pl planner) planImportFromLiveSource(ctx context.Context) (Plan, error) {
-	p, err := pl.planFromLiveSource(ctx)
-	if err != nil || !slices.ContainsFunc(p.Holds, isUnknownFieldsHold) {
-		return p, err
-	}
-	c, err := pl.f.env().FindLoopX(ctx)
-	if err != nil || c.Release == "" {
-		return p, err
-	}
-	projection, err := pl.loadLiveHead(ctx, p)
-	if err == nil {
-		layout := selectedLayout(p.Target.Kind, pl.seen.Observation)
-		_, err = findLoopXProblem(ctx, c, &p, layout, projection, false)
-	}
-	return p, err
-}
-
-// isUnknownFieldsHold reports whether h is an unaccepted hold about Todo fields that a newer LoopX
-// added.
-func isUnknownFieldsHold(h hold.Hold) bool {
-	return h.Code == "contract_unknown" && h.Acceptable && !h.Accepted
-}
-
-// dropHoldIfLoopXReadsFields removes the hold about unknown Todo fields from an inspection if the installed
-// LoopX can read those fields in a disposable copy. Planning does the same.
-func (f *Flow) dropHoldIfLoopXReadsFields(ctx context.Context, inspection *Inspection) error {
-	live := slices.IndexFunc(inspection.Stores, func(s StoreInspection) bool { return s.Authority })
-	if live < 0 || !slices.ContainsFunc(inspection.Holds, isUnknownFieldsHold) {
-		return nil
-	}
-	c, err := f.env().FindLoopX(ctx)
-	if err != nil || c.Release == "" {
-		return err
-	}
-	p := Plan{Holds: slices.Clone(inspection.Holds)}
-	layout := selectedLayout(inspection.Stores[live].Kind, inspection.Observation)
-	_, err = findLoopXProblem(ctx, c, &p, layout, inspection.Stores[live].Head.Projection, false)
-	if len(p.Holds) < len(inspection.Holds) {
-		inspection.Holds = p.Holds
-		inspection.updateStateAndNextSteps(slices.DeleteFunc(inspection.facts.Holds, isUnknownFieldsHold))
-	}
-	return err
-}
-
 func (pl planner) loadLiveHead(ctx context.Context, p Plan) (authority.Canonical, error) {
 	if p.verifiedStore != nil && len(p.verifiedStore.Head) > 0 {
 		return p.verifiedStore.Head, nil
@@ -217,7 +169,7 @@ func (pl planner) layoutAfterRollback(onto manifest.Binding) loopx.Layout {
 
 // findLoopXProblem returns why the installed LoopX could not use the given head in the planned kind of store,
 // or nil. A known release is judged by the table of releases. An untested release is also run on a disposable
-// copy of the head. That trial may add notes to p, and may remove p's hold about unknown Todo fields.
+// copy of the head. That trial may add a note to p.
 func findLoopXProblem(
 	ctx context.Context,
 	c check.Checker,
@@ -230,10 +182,6 @@ func findLoopXProblem(
 	if problem != nil || err != nil || projection == nil {
 		return problem, err
 	}
-	added := slices.IndexFunc(p.Holds, isUnknownFieldsHold)
-	if added >= 0 {
-		layout = check.Local(layout)
-	}
 	if !c.Tries(layout.Kind) {
 		return nil, nil
 	}
@@ -243,14 +191,6 @@ func findLoopXProblem(
 	}
 	if trial.Untried != "" {
 		p.Notes = append(p.Notes, Note{Label: "Trial", Text: trial.Untried})
-	}
-	if added >= 0 {
-		p.Notes = append(p.Notes, Note{
-			Label: "Fields",
-			Text: strings.ReplaceAll(p.Holds[added].Record, ",", ", ") + " are copied unchanged; " +
-				c.Name() + " reads them, and LoopX " + string(loopx.Newest) + " does not",
-		})
-		p.Holds = slices.Delete(p.Holds, added, added+1)
 	}
 	return nil, nil
 }

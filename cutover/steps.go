@@ -92,10 +92,7 @@ func (d direction) recordLastCommit(ctx context.Context) error {
 	case d.to.Traits().IsMarkdown:
 		holds = hold.OpenWork(verified.Head, d.run.f.Now())
 	case !d.rollback:
-		// Unknown Todo fields are copied exactly, and the plan has already settled whether LoopX
-		// reads them.
 		holds = hold.Head(verified.Head, d.run.f.Place.GoalID(), verified.Identity)
-		holds = slices.DeleteFunc(holds, isUnknownFieldsHold)
 	}
 	if left := hold.Unaccepted(holds, d.run.m.Accepted, false); len(left) > 0 {
 		refusal := hold.Refuse(hold.KindRefused, left[0].Code,

@@ -300,9 +300,7 @@ func (r *run) previewAndExecute(ctx context.Context, a *arm, request cutover.Req
 	if is && len(refusal.Holds) > 0 && !slices.ContainsFunc(refusal.Holds, a.isEndedBy) {
 		for _, h := range refusal.Holds {
 			request.Accept = append(request.Accept, acceptHoldOnCopy(h.Code, h.Record))
-			// The real migration's own check of LoopX clears this hold.
-			tried := h.Code == "contract_unknown" && r.LoopX != nil && !r.program.Release.Known()
-			if !tried && !r.arisesOnlyOnCopy(h) && !a.isAdded {
+			if !r.arisesOnlyOnCopy(h) && !a.isAdded {
 				r.noteHoldOfCopy(h, request.Command)
 			}
 		}

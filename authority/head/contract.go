@@ -92,15 +92,22 @@ func (e *RecordError) Error() string {
 	return "record " + e.TodoID + " field " + e.Field + ": " + e.Reason
 }
 
-// Check validates a head's records against the contract that it declares. No field may be unknown or missing, all
-// Todos must be of one kind, ids must be unique and in code-point order, each lease must have its Todo, and the
-// read model must match. It returns the first violation as a *RecordError.
+// DeclaredFields returns the Todo fields that a head declares. A later LoopX may declare some that this program does
+// not know.
+func DeclaredFields(projection authority.Canonical) []string {
+	return canonical.Texts(canonical.Member(canonical.Member(projection, "todo_read_model"), "contract_fields"))
+}
+
+// Check validates a head's records against the contract that it declares. Each field must be known or declared,
+// and none may be missing. All Todos must be of one kind, ids must be unique and in code-point order, each lease must
+// have its Todo, and the read model must match. It returns the first violation as a *RecordError.
 func Check(projection authority.Canonical) error {
 	h := Of(projection)
 	contract := LegacyContract()
 	if h.Native() {
 		contract = NativeContract()
 	}
+	contract.Fields = append(contract.Fields, without(DeclaredFields(projection), LegacyContract().Fields)...)
 	ids := map[string]bool{}
 	before := ""
 	for _, todo := range h.Todos {

@@ -82,24 +82,19 @@ func HeldBy(owner string, until time.Time) string {
 	return holder + " holds it until " + until.UTC().Format(time.RFC3339) + "; release or complete it first"
 }
 
-// contractFindings reports a head whose declared field list matches no LoopX release, and names the fields that
-// differ.
+// contractFindings reports a head whose declared field list is not that of a LoopX release, and names the fields that
+// differ. A later release may have added fields, which the stores preserve.
 func (h Head) contractFindings() []Finding {
 	if h.Members["todo_read_model"] == nil {
 		return []Finding{{Code: "read_model_missing", Record: "todo_read_model", Detail: "the head declares no record contract"}}
 	}
 	model := canonical.MapOf(h.Members["todo_read_model"])
-	gap := differingContractFields(canonical.Texts(model["contract_fields"]), model.Text("schema_version"))
-	if len(gap) == 0 {
+	declared, schema := canonical.Texts(model["contract_fields"]), model.Text("schema_version")
+	added := without(declared, LegacyContract().Fields)
+	if len(differingContractFields(without(declared, added), schema)) == 0 {
 		return nil
 	}
-	// A released list plus extra fields comes from a newer LoopX. The stores preserve such fields.
-	declared := canonical.Texts(model["contract_fields"])
-	added := without(declared, LegacyContract().Fields)
-	if len(differingContractFields(without(declared, added), model.Text("schema_version"))) == 0 {
-		return []Finding{{Code: "contract_unknown", Record: strings.Join(added, ","), Acceptable: true,
-			Detail: "a newer LoopX declared these Todo fields; they are copied unchanged, and only that release or a later one can read the Goal"}}
-	}
+	gap := differingContractFields(declared, schema)
 	return []Finding{{Code: "contract_unknown", Record: strings.Join(gap, ","),
 		Detail: "contract_fields is no list that LoopX released; these are missing or unknown"}}
 }

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/loopx-project/loopx-migrate/authority"
 )
 
@@ -89,6 +91,7 @@ func TestFindings(t *testing.T) {
 		"a lease that runs":   {spelled(t, lease("todo_a", "2026-11-03T09:00:01Z"), a), nil},
 		"a lease of no Todo":  {spelled(t, lease("todo_x", ""), a), []string{"lease_without_todo todo_x"}},
 		"no read model":       {strings.Replace(good, "todo_read_model", "todo_other_model", 1), []string{"read_model_missing todo_read_model"}},
+		"a later field":       {strings.Replace(good, `"note",`, `"note","mood",`, 1), nil},
 		"an unknown contract": {strings.Replace(good, `"note",`, `"mood",`, 1), []string{"contract_unknown note,mood"}},
 	} {
 		var got []string
@@ -99,6 +102,15 @@ func TestFindings(t *testing.T) {
 			t.Errorf("%s: %q, want %q", name, got, try.want)
 		}
 	}
+}
+
+func TestCheckAdmitsAnUnknownFieldOnlyIfTheHeadDeclaresIt(t *testing.T) {
+	undeclared := spelled(t, "[]", `{"archive_state":"active","done":false,"mood":"fine","role":"agent",`+
+		`"schema_version":"todo_item_v0","source_section":"Agent Todo","status":"open","text":"x","todo_id":"todo_a"}`)
+	declared := strings.Replace(undeclared, `"note",`, `"note","mood",`, 1)
+
+	assert.NoError(t, Check(authority.Canonical(declared)))
+	assert.ErrorContains(t, Check(authority.Canonical(undeclared)), "field mood: field_unknown")
 }
 
 func TestReadModelsThatDiffer(t *testing.T) {

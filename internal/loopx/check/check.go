@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
@@ -81,7 +81,7 @@ func plannedLayout(l loopx.Layout, projection authority.Canonical) loopx.Layout 
 	if l.Kind == authority.KindFile && l.Format == "" {
 		l.Format = authority.FormatFileV1 // the format of every new journal
 	}
-	l.Fields = declaredTodoFields(projection)
+	l.Fields = head.DeclaredFields(projection)
 	return l
 }
 
@@ -106,7 +106,7 @@ func (c Checker) Current(ctx context.Context, live manifest.Binding, o fence.Obs
 	if err != nil {
 		return nil, err
 	}
-	l.Fields = declaredTodoFields(projection)
+	l.Fields = head.DeclaredFields(projection)
 	if problem := c.layoutProblem(l); problem != nil || l.Kind != authority.KindSQLite {
 		return problem, nil
 	}
@@ -135,10 +135,6 @@ func (c Checker) Hook() *loopx.Problem {
 	}
 	return &loopx.Problem{Code: loopx.HookMismatch,
 		Detail: c.Name() + " lacks the interface through which loopx-migrate exec gives it PostgreSQL, so no agent can use the Goal there"}
-}
-
-func declaredTodoFields(projection authority.Canonical) []string {
-	return canonical.Texts(canonical.Member(canonical.Member(projection, "todo_read_model"), "contract_fields"))
 }
 
 // readLiveStore calls ask on a store that agents may be writing to.
