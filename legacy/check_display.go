@@ -45,9 +45,11 @@ func CheckDisplay(state []byte, shown authority.Head) (c DisplayCheck, err error
 		case c.Edited != 0 || len(marks) == 0:
 		case c.Shortened && marks[0].Revision == shown.Revision:
 			c.Edited = d.findContradiction(d.rowsOfRegion(r), sections[r.role])
-		case !c.Shortened && marks[0].Records == sectionDigest(sections[r.role]):
-			rows := d.rowsOfRegion(r)
-			c.Edited = cmp.Or(d.findContradiction(rows, sections[r.role]), findChangedRow(r, rows, sections[r.role]))
+		case !c.Shortened:
+			if todos, isRendered := d.inRenderedOrder(r, sections[r.role]); isRendered {
+				rows := d.rowsOfRegion(r)
+				c.Edited = cmp.Or(d.findContradiction(rows, todos), findChangedRow(r, rows, todos))
+			}
 		}
 	}
 	return c, nil
@@ -88,7 +90,7 @@ func findChangedRow(s section, rows []*Row, todos []canonical.Map) int {
 		if i == len(todos) {
 			return row.Line
 		}
-		shown, stored := markdownFields(row.record()), markdownFields(todos[i])
+		shown, stored := row.shownFields(todos[i]), markdownFields(todos[i])
 		if shown["last_actor_agent_id"] == nil { // LoopX 1.2 and 1.3 store it without showing it
 			delete(stored, "last_actor_agent_id")
 		}
@@ -127,7 +129,7 @@ func (d *Document) describeDifferences(row *Row, todo canonical.Map) (phrases []
 			stated[t.Key] = t.Raw
 		}
 	}
-	if digest := row.Validation().Digest(); digest != "" {
+	if digest := row.Validation().Digest(); digest != "" && !row.showsValidationVerbatim(todo) {
 		stated["completion_validation_sha256"] = digest
 	}
 	if ticked := d.isTicked(row); ticked != (stated["status"] == "done") && ticked != (todo.Text("status") == "done") {

@@ -32,7 +32,8 @@ var revisionPattern = lazyRegexp(`^[A-Za-z0-9_.:-]+$`)
 // Display renders a head's Todos into a state file, byte for byte as LoopX does once the Goal is in a
 // store. Each section gets its canonical heading, markers, a watermark with the revision and the digest
 // of its records, and a Todo line and a metadata line for each record. Everything outside the sections is
-// unchanged. The result is parsed again and compared. The error is a *SyntaxError for the file, or a
+// unchanged. So are the tokens and the order that a later LoopX gave to rows that are still current.
+// The result is parsed again and compared. The error is a *SyntaxError for the file, or a
 // *RenderError for the head.
 //
 // Values derived for LoopX are only displayed, never used for a decision. known lists this host's
@@ -55,11 +56,14 @@ func Display(state []byte, head authority.Canonical, revision authority.Revision
 	before := d.rowsIn(regions)
 	r := renderer{revision: string(revision), newline: d.newline(), known: indexByDigest(append(validationsOf(before), known...)), digests: map[Role]string{}}
 	todos := todosOf(head)
-	sections, err := r.renderSections(todos, slices.ContainsFunc(regions, func(s section) bool { return s.role == RoleArchive }))
+	stored := indexTodos(todos)
+	if slices.ContainsFunc(before, (*Row).hasLaterTokens) {
+		r.laterLines = d.findLaterMetadataLines(regions, stored)
+	}
+	sections, err := r.renderSections(todos, d, regions)
 	if err != nil {
 		return Shown{}, err
 	}
-	stored := indexTodos(todos)
 	out := replaceSections(d.src, d.byteRangesOf(regions), sections)
 	shown := Shown{State: out, Changed: !bytes.Equal(out, state), Narrative: d.narrativeDigest(regions), Todos: len(todos),
 		Sections: r.digests, Vanished: slices.DeleteFunc(before, func(row *Row) bool { return stored.find(row) != nil })}
@@ -186,15 +190,20 @@ type renderer struct {
 	revision, newline string
 	known             map[string]Validation
 	digests           map[Role]string
+	laterLines        map[string]string // the metadata lines that stay, by id
 }
 
-func (r *renderer) renderSections(todos []canonical.Map, archive bool) (map[Role][]byte, error) {
+func (r *renderer) renderSections(todos []canonical.Map, d *Document, regions []section) (map[Role][]byte, error) {
 	for _, m := range todos {
 		if role := Role(m.Text("role")); role != RoleUser && role != RoleAgent {
 			return nil, &RenderError{Reason: "role_unknown", TodoID: m.Text("todo_id"), Field: "role"}
 		}
 	}
-	byRole := groupBySection(todos)
+	byRole, archive := groupBySection(todos), false
+	for _, region := range regions {
+		archive = archive || region.role == RoleArchive
+		byRole[region.role], _ = d.inRenderedOrder(region, byRole[region.role])
+	}
 	sections := map[Role][]byte{}
 	for _, role := range []Role{RoleUser, RoleAgent, RoleArchive} {
 		if role == RoleArchive && !archive && len(byRole[role]) == 0 {
@@ -215,11 +224,7 @@ func (r *renderer) renderSection(role Role, todos []canonical.Map) ([]byte, erro
 	out := []string{"## " + headingOf(role), regionMarker(role, "begin"),
 		watermarkPrefix + "role=" + string(role) + " provider_revision=" + r.revision + " records_sha256=" + digest + " -->", ""}
 	for _, todo := range todos {
-		private, err := findDeclaration(todo, r.known)
-		if err != nil {
-			return nil, err
-		}
-		rendered, err := renderTodoLines(todo, private.normalized(), nil)
+		rendered, err := r.renderRow(todo)
 		if err != nil {
 			return nil, err
 		}
@@ -227,6 +232,23 @@ func (r *renderer) renderSection(role Role, todos []canonical.Map) ([]byte, erro
 	}
 	out = append(out, regionMarker(role, "end"), "")
 	return []byte(strings.Join(out, r.newline)), nil
+}
+
+func (r *renderer) renderRow(todo canonical.Map) ([]string, error) {
+	if metadata, stays := r.laterLines[todo.Text("todo_id")]; stays {
+		return []string{renderTodoLine(todo), metadata}, nil
+	}
+	private, err := findDeclaration(todo, r.known)
+	if err != nil {
+		return nil, err
+	}
+	var extra []Token
+	if hasLaterCondition(todo) {
+		extra = []Token{{Key: resumeKey, Raw: quote(todo.Text(resumeKey))}}
+		todo = maps.Clone(todo)
+		delete(todo, resumeKey)
+	}
+	return renderTodoLines(todo, private.normalized(), extra)
 }
 
 // groupBySection returns the Todos of each section, in display order.
@@ -251,7 +273,8 @@ func sectionDigest(todos []canonical.Map) string {
 	return authority.DigestOf(canonical.List(records...)).String()
 }
 
-// inDisplayOrder sorts Todos by index, those without one last, and then by id.
+// inDisplayOrder sorts Todos by index, then by the time of their creation, and then by id. Those without an index or a
+// time come after those with one.
 func inDisplayOrder(todos []canonical.Map) []canonical.Map {
 	index := func(todo canonical.Map) int64 {
 		if n, ok := canonical.Integer(todo["index"]); ok {
@@ -259,9 +282,42 @@ func inDisplayOrder(todos []canonical.Map) []canonical.Map {
 		}
 		return math.MaxInt64
 	}
+	created := make(map[string]int64, len(todos))
+	for _, todo := range todos {
+		created[todo.Text("todo_id")] = creationRank(todo)
+	}
 	return slices.SortedFunc(slices.Values(todos), func(a, b canonical.Map) int {
-		return cmp.Or(cmp.Compare(index(a), index(b)), canonical.CompareKeys(a.Text("todo_id"), b.Text("todo_id")))
+		if order := cmp.Compare(index(a), index(b)); order != 0 {
+			return order
+		}
+		x, y := a.Text("todo_id"), b.Text("todo_id")
+		return cmp.Or(cmp.Compare(created[x], created[y]), canonical.CompareKeys(x, y))
 	})
+}
+
+// inRenderedOrder reports whether a region was rendered from some Todos, and if so returns them in that rendering's
+// order. A release may have another order than ours: the watermark, whose digest depends on the order, then vouches
+// for that of the rows.
+func (d *Document) inRenderedOrder(r section, todos []canonical.Map) (_ []canonical.Map, isRendered bool) {
+	marks := d.watermarksIn(r)
+	if len(marks) == 0 {
+		return todos, false
+	}
+	if marks[0].Records == sectionDigest(todos) {
+		return todos, true
+	}
+	lines := map[string]int{}
+	for _, row := range d.rowsIn([]section{r}) {
+		lines[row.TodoID] = row.Line
+	}
+	byLine := func(a, b canonical.Map) int { return cmp.Compare(lines[a.Text("todo_id")], lines[b.Text("todo_id")]) }
+	if len(lines) != len(todos) || slices.IsSortedFunc(todos, byLine) {
+		return todos, false
+	}
+	if asShown := slices.SortedFunc(slices.Values(todos), byLine); marks[0].Records == sectionDigest(asShown) {
+		return asShown, true
+	}
+	return todos, false
 }
 
 // verifyRenderedStateFile parses the result again. It checks that the Todos are the head's, that the prose is
@@ -279,23 +335,27 @@ func verifyRenderedStateFile(shown Shown, todos []canonical.Map, sections map[Ro
 	if err != nil {
 		return err
 	}
-	return checkSameTodos(listing, todos)
+	return checkSameTodos(listing, todos, (*Row).shownFields)
 }
 
 // checkSameTodos checks that the parsed rows and a head's records are the same Todos, in the fields that
-// Markdown can hold.
-func checkSameTodos(listing *Listing, todos []canonical.Map) error {
-	read := map[string]canonical.Map{}
+// Markdown can hold. fieldsOf reads those from the row of a Todo.
+func checkSameTodos(listing *Listing, todos []canonical.Map, fieldsOf func(*Row, canonical.Map) canonical.Map) error {
+	read := map[string]*Row{}
 	for _, row := range listing.importableRows() {
-		read[row.TodoID] = markdownFields(row.record())
+		read[row.TodoID] = row
 	}
 	for _, todo := range todos {
 		id := todo.Text("todo_id")
+		var shown canonical.Map
+		if row := read[id]; row != nil {
+			shown = fieldsOf(row, todo)
+		}
 		stored := markdownFields(todo)
-		if field := fieldContradictingText(read[id], stored); field != "" {
+		if field := fieldContradictingText(shown, stored); field != "" {
 			return &RenderError{Reason: "field_not_expressible", TodoID: id, Field: field}
 		}
-		if field := differingField(read[id], stored); field != "" {
+		if field := differingField(shown, stored); field != "" {
 			return &RenderError{Reason: "parity_mismatch", TodoID: id, Field: field}
 		}
 		delete(read, id)
@@ -381,9 +441,9 @@ func Shows(state []byte, head authority.Canonical) (marks []Watermark, all bool,
 	}
 	sections := groupBySection(todosOf(head))
 	for _, r := range regions {
-		for _, mark := range d.watermarksIn(r) {
-			todos := sections[r.role]
-			current := mark.Records == sectionDigest(todos) || d.isShortened() && d.showsInShort(r, todos)
+		for range d.watermarksIn(r) {
+			todos, isRendered := d.inRenderedOrder(r, sections[r.role])
+			current := isRendered || d.isShortened() && d.showsInShort(r, todos)
 			if !current {
 				return marks, false, nil
 			}

@@ -83,7 +83,6 @@ func TestDisplayRefusals(t *testing.T) {
 		"two sections":   {append(bytes.Clone(state), "## Agent Todo\n"...), head, "sqlite:1", "section_repeated"},
 		"revision":       {state, head, "a b", "revision_invalid"},
 		"decision id":    {state, change(`"granularity":"project"`, `"decision_id":"todo_abc","granularity":"project"`), "sqlite:1", "field_not_expressible"},
-		"unknown field":  {state, change(`"action_kind":"test"`, `"action_kind":"test","colour":"red"`), "sqlite:1", "field_not_expressible"},
 		"empty text":     {state, change(`"text":"[P0] Implement the parser"`, `"text":""`), "sqlite:1", "text_not_expressible"},
 		"line in a text": {state, change(`"text":"[P0] Implement the parser"`, `"text":"[P0] Implement\nthe parser"`), "sqlite:1", "text_not_expressible"},
 		"validation":     {state, change(`"done":false`, `"completion_validation_required":true,"completion_validation_sha256":"00","done":false`), "sqlite:1", "validation_missing"},

@@ -8,10 +8,10 @@ import (
 )
 
 // FromDisplay turns the state file of a Goal in a store into one that [RollBack] can start from, if no copy from
-// before the move exists. It removes the markers, the copies of displayed rows, and the Todos that the head lacks,
-// which [Strays] reports. It returns a file with broken markers as it is.
+// before the move exists. It removes the markers, the tokens of a later LoopX, the copies of displayed rows, and the
+// Todos that the head lacks, which [Strays] reports. It returns a file with broken markers as it is.
 func FromDisplay(state []byte, head authority.Canonical) []byte {
-	d := Parse(UndoFormatting(state, head))
+	d := Parse(withoutLaterTokens(UndoFormatting(state, head), head))
 	regions, err := d.findRegionsByMarkers()
 	if err != nil {
 		return state

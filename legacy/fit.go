@@ -13,7 +13,8 @@ import (
 // for validation commands in known, and in the rows of the state file.
 //
 // The white space of prose is collapsed. Any other value is omitted and never altered, since a script that fails on two
-// lines can pass on one. The finding for an omitted value is blocking unless its Todo is finished.
+// lines can pass on one. The finding for an omitted value is blocking unless its Todo is finished, or it is a
+// resume condition of a later LoopX.
 func Fit(state []byte, projection authority.Canonical, known []Validation) (authority.Canonical, []Finding) {
 	f := newFitter(state, known)
 	fitted := f.fitHead(projection)
@@ -95,6 +96,11 @@ func (f *fitter) fitMetadata(todo canonical.Map) {
 		if field.private || identifiesRow || field.holds(value) {
 			continue
 		}
+		if field.key == resumeKey && hasLaterCondition(todo) {
+			f.findings = append(f.findings, newOmittedConditionFinding(todo))
+			delete(todo, resumeKey)
+			continue
+		}
 		if proseFields[field.key] && canonical.Kind(value) == canonical.String {
 			f.reportCollapsed(todo, reason.FieldNotExpressible, field.key, inRetainedArchive)
 			todo[field.key] = orNull(collapseSpaces(canonical.Text(value)))
@@ -115,24 +121,24 @@ func (f *field) holds(value []byte) bool {
 }
 
 func (f *fitter) fitValidation(todo canonical.Map) {
-	const digestKey = "completion_validation_sha256"
 	v, missing := findDeclaration(todo, f.known)
 	switch unfit := v.findUnfitKey(); {
 	case missing != nil:
-		f.reportOmitted(todo, reason.ValidationMissing, digestKey, "only the host that added it has the original")
+		const original = "only the host that added it has the original"
+		f.reportOmitted(todo, reason.ValidationMissing, validationDigestKey, original)
 	case unfit != "":
 		f.reportOmitted(todo, reason.FieldNotExpressible, unfit, inDeclarationFile)
 	case v.Label != collapseSpaces(v.Label):
 		f.reportCollapsed(todo, reason.FieldNotExpressible, "validation_label", inDeclarationFile)
 		v.Label = collapseSpaces(v.Label)
 		f.relabelled = append(f.relabelled, v)
-		todo.SetText(digestKey, v.Digest())
+		todo.SetText(validationDigestKey, v.Digest())
 		return
 	default:
 		return
 	}
 	delete(todo, "completion_validation_required")
-	delete(todo, digestKey)
+	delete(todo, validationDigestKey)
 }
 
 // findUnfitKey returns the key of a part that is run and that no row can have, or "".

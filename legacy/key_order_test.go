@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// A record whose keys look like integers is printed as LoopX printed it: 9 before 10, and
-// both before the rest. The record is LoopX's own answer.
+// A value whose keys look like integers is printed as LoopX printed it: 9 before 10, and
+// both before the rest. The value is LoopX's own answer.
 func TestRecordsKeepLoopXsOrderOfKeys(t *testing.T) {
 	var answer struct{ Canonical string }
 	var document struct{ Keys json.RawMessage }
@@ -18,7 +18,7 @@ func TestRecordsKeepLoopXsOrderOfKeys(t *testing.T) {
 	if err := json.Unmarshal([]byte(answer.Canonical), &document); err != nil {
 		t.Fatal(err)
 	}
-	want := `"todos":[` + string(document.Keys) + `]`
+	want := `"todos":[{"decision_scope":` + string(document.Keys) + `}]`
 	if !bytes.Contains(document.Keys, []byte(`"9":"nine","10":"ten"`)) {
 		t.Fatalf("the fixture has no such keys: %s", document.Keys)
 	}

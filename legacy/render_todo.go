@@ -8,18 +8,22 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
-// implicitFields are the record fields that need no metadata key: they follow from the row's position and
-// text, or LoopX derives them when it reads.
-var implicitFields = map[string]bool{
-	"schema_version": true, "index": true, "source_section": true, "done": true, "text": true, "archive_state": true,
-	"priority": true, "title": true, "resume_condition": true, "resume_ready": true,
+// rowFields are the record fields that Markdown holds without a metadata key: in a row's check box, text and section,
+// or as its validation command.
+var rowFields = map[string]bool{
+	"done": true, "text": true, "archive_state": true, "priority": true, "title": true,
 	"completion_validation_required": true, "completion_validation_sha256": true,
-	"completion_validation_revision": true, "completion_validation_revision_history": true,
 }
 
-// fieldsNotInMarkdown are the fields that Markdown cannot hold. LoopX's own rendering omits them too. A
-// rollback loses them, which the operator must accept.
-var fieldsNotInMarkdown = map[string]bool{"created_by": true, "completion_result": true, "handoff_note": true}
+// isHeld reports whether Markdown has a place for a field of a Todo. The list is final, since no LoopX after 1.4.2
+// writes a Goal in Markdown.
+func isHeld(name string) bool {
+	f := fieldOf(Later, name)
+	return rowFields[name] || f != nil && !f.private
+}
+
+// LosesField reports whether a Todo loses a field on its way to Markdown, which the operator must accept.
+func LosesField(name string) bool { return !isHeld(name) && !positionalFields[name] }
 
 // renderTodoLines renders a record as its Todo line and its metadata line, without line endings. The
 // extra tokens are appended unchanged. A field that would not read back the same is a *RenderError.
@@ -32,7 +36,11 @@ func renderTodoLines(m canonical.Map, private Validation, extra []Token) ([]stri
 	if err != nil {
 		return nil, err
 	}
-	return []string{"- [" + checkBoxMarker(m.Text("status")) + "] " + body, metadata}, nil
+	return []string{renderTodoLine(m), metadata}, nil
+}
+
+func renderTodoLine(m canonical.Map) string {
+	return "- [" + checkBoxMarker(m.Text("status")) + "] " + m.Text("text")
 }
 
 func checkBoxMarker(status string) string {
@@ -68,11 +76,6 @@ func renderMetadataLine(m canonical.Map, private Validation, extra []Token) (str
 			return "", &RenderError{Reason: "field_not_expressible", TodoID: id, Field: f.key}
 		}
 		out = append(out, key+"="+quote(token))
-	}
-	for name := range m {
-		if f := fieldOf(Later, name); (f == nil || f.private) && !implicitFields[name] && !fieldsNotInMarkdown[name] && !head.Absent(m[name]) {
-			return "", &RenderError{Reason: "field_not_expressible", TodoID: id, Field: name}
-		}
 	}
 	for _, t := range extra {
 		out = append(out, t.Key+"="+t.Raw)
@@ -138,8 +141,8 @@ func findDeclaration(m canonical.Map, known map[string]Validation) (Validation, 
 // Compatible reduces a head to what Markdown files can hold, so that it can be compared with them.
 // Reports call this projection CompatibleName.
 //
-// Todos lose nulls, empty lists, position, schema, authorship, derived conditions, results and revision
-// receipts. A missing priority or title is taken from the text. The handoff mode and the leases are kept
+// Todos lose nulls, empty lists, and each field that has neither a metadata key nor a place in the row.
+// A missing priority or title is taken from the text. The handoff mode and the leases are kept
 // whole, except the leases of archived Todos, which LoopX's import leaves in their files.
 func Compatible(projection []byte) []byte {
 	h := head.Of(projection)
@@ -167,7 +170,7 @@ const CompatibleName = "loopx_migrate_legacy_v1"
 func markdownFields(record canonical.Map) canonical.Map {
 	m := make(canonical.Map, len(record))
 	for key, value := range record {
-		if !head.Absent(value) && !fieldsNotInMarkdown[key] && !positionalFields[key] {
+		if !head.Absent(value) && isHeld(key) {
 			m[key] = value
 		}
 	}

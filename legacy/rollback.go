@@ -60,6 +60,7 @@ func Return(kept Files, projection authority.Canonical, known []Validation, now 
 // [Fit] instead of refusing a value; the files must not be written while one of those findings is blocking. It moves
 // rows that are not in the store's order. It mends or reports the lines for which LoopX would give no turn.
 func RollBack(kept Files, projection authority.Canonical, known []Validation, now time.Time) (Returned, error) {
+	kept.State = withoutLaterTokens(kept.State, projection)
 	r, err := returnForAgents(kept, projection, known, now)
 	if unfit, is := errors.AsType[*RenderError](err); !is || !reason.Of(unfit.Reason).OfValue {
 		return r, err
@@ -194,8 +195,8 @@ func findLostFields(m canonical.Map) []Finding {
 	lost := func(key string) {
 		findings = append(findings, Finding{Code: CodeFieldNotHeld, Weight: Acceptable, TodoID: m.Text("todo_id"), Key: key, Detail: "Markdown has no place for this field"})
 	}
-	for _, key := range slices.Sorted(maps.Keys(fieldsNotInMarkdown)) {
-		if !head.Absent(m[key]) {
+	for _, key := range slices.Sorted(maps.Keys(m)) {
+		if LosesField(key) && !head.Absent(m[key]) {
 			lost(key)
 		}
 	}

@@ -103,8 +103,7 @@ func (e *editor) ignoredTokens(row *Row) []Token {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(row.Tokens), func(t Token) bool {
-		isIgnored := t.Fate == "unknown" || t.Fate == "invalid"
-		return !isIgnored || e.unsound[row.TodoID] && failsHealthCheck(t.Key+"="+t.Raw)
+		return !t.isUnread() || e.unsound[row.TodoID] && failsHealthCheck(t.Key+"="+t.Raw)
 	})
 }
 

@@ -4,13 +4,15 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
 )
 
 // inListingOrder sorts Todos as LoopX lists those of one priority in a store: by index, and those without one last,
-// by the time of their last change. In Markdown the position of a row takes the place of both.
+// by the time of their last change. Native Todos go by the time of their creation instead. In Markdown the position of
+// a row takes the place of all three.
 func inListingOrder(todos []canonical.Map) []canonical.Map {
 	type entry struct {
 		todo          canonical.Map
@@ -20,8 +22,8 @@ func inListingOrder(todos []canonical.Map) []canonical.Map {
 	entries := make([]entry, len(todos))
 	for i, todo := range todos {
 		index, hasIndex := canonical.Integer(todo["index"])
-		if todo.Text("schema_version") == head.ItemNative { // LoopX numbers these by their place in the head
-			index, hasIndex = int64(i+1), true
+		if todo.Text("schema_version") == head.ItemNative {
+			index, hasIndex = creationRank(todo), true
 		}
 		entries[i] = entry{todo: todo, index: index, id: todo.Text("todo_id")}
 		if !hasIndex {
@@ -43,6 +45,19 @@ func inListingOrder(todos []canonical.Map) []canonical.Map {
 	return sorted
 }
 
+// creationRank returns the time of a Todo's creation in microseconds, or the largest number if it has none. A time
+// without a zone is in UTC.
+func creationRank(todo canonical.Map) int64 {
+	if created := strip(todo.Text("created_at")); created != "" {
+		for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05"} {
+			if at, err := time.Parse(layout, created); err == nil {
+				return at.UnixMicro()
+			}
+		}
+	}
+	return math.MaxInt64
+}
+
 // findRowsOutOfOrder returns the ids of the unfinished Todos that must go to the end of their section to keep the
 // store's order: the first one whose row is missing or too early, and all that follow it.
 func (e *editor) findRowsOutOfOrder() map[string]bool {
@@ -51,7 +66,8 @@ func (e *editor) findRowsOutOfOrder() map[string]bool {
 	for _, m := range e.records {
 		role := sectionRole(m)
 		hasLostItsIndex := m.Text("schema_version") == head.ItemNative
-		if role == RoleArchive || isFinished(m) || hasLostItsIndex {
+		isInHashOrder := hasLostItsIndex && creationRank(m) == math.MaxInt64
+		if role == RoleArchive || isFinished(m) || isInHashOrder {
 			continue
 		}
 		id := m.Text("todo_id")

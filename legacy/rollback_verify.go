@@ -1,6 +1,10 @@
 package legacy
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/loopx-project/loopx-migrate/authority/canonical"
+)
 
 // verifyResult parses the new files. It checks that their Todos are the head's, that all other rows and
 // the prose are unchanged, and that there is no new blocking finding.
@@ -21,7 +25,8 @@ func (e *editor) verifyTodos(g *Goal) error {
 	if g.Listing == nil {
 		return &RenderError{Reason: "parity_mismatch", Field: "state"}
 	}
-	if err := checkSameTodos(g.Listing, e.records); err != nil {
+	asLoopX1Reads := func(row *Row, _ canonical.Map) canonical.Map { return markdownFields(row.record()) }
+	if err := checkSameTodos(g.Listing, e.records, asLoopX1Reads); err != nil {
 		return err
 	}
 	if f := e.findNewBlocker(g); f != nil {

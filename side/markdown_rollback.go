@@ -78,7 +78,11 @@ func (s markdownStore) renderFilesForRollback(head authority.Canonical) (r rollb
 		return r, nil
 	}
 	r.holds = append(r.holds, edited...)
-	for _, finding := range r.rendered.Findings {
+	var imported []byte
+	if originals != nil {
+		imported = originals.State
+	}
+	for _, finding := range slices.Concat(r.rendered.Findings, legacy.FindEndlessWaits(head, imported)) {
 		r.holds = append(r.holds, holdOfRollbackFinding(finding, s.g.Place.GoalID()))
 	}
 	r.result = base.With(r.rendered)

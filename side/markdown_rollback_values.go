@@ -34,6 +34,7 @@ func holdOfRollbackFinding(finding legacy.Finding, goal string) hold.Hold {
 	case h.Code == reason.NoTurn:
 		h.Remedy = "correct that row or its heading in the state file, now or after the rollback"
 		h.Local = "the row " + strconv.Quote(finding.Value) // its line in the present file is another one
+	case h.Code == legacy.CodeConditionUnsupported: // the plan adds LoopX's commands
 	case h.Acceptable && reason.Of(h.Code).OfValue:
 		h.Remedy = "review the affected values"
 	}

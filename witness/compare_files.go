@@ -86,19 +86,24 @@ func (t *todoRow) validationDigest() (sum string, sure bool) {
 	return newObject(members).digest(), sure
 }
 
-// storeOnlyFields are the fields of a Todo record that Markdown files do not contain.
-var storeOnlyFields = []string{"index", "source_section", "schema_version", "resume_condition", "resume_ready", "created_by", "completion_result", "handoff_note",
-	"completion_validation_revision", "completion_validation_revision_history"}
+// rowFields are the fields of a Todo record that Markdown files contain without a metadata key.
+var rowFields = []string{"done", "text", "priority", "title", "archive_state",
+	"completion_validation_required", "completion_validation_sha256"}
+
+// isInMarkdown reports whether Markdown files contain a field of a Todo record.
+func isInMarkdown(field string) bool {
+	return metadataKinds[field] != "" && !strings.HasPrefix(field, "validation_") || slices.Contains(rowFields, field)
+}
 
 var priorityLabel = lazyRegexp(`^_B_*\[([Pp][0-4](?:(?:-|_B_)[^\]]*)?)\](.+)$`)
 
-// markdownFields returns a record without its empty fields and storeOnlyFields. A missing priority or title is
-// taken from the priority label in the text, such as "[P1]".
+// markdownFields returns the fields of a record that Markdown files contain, unless empty. A missing priority or
+// title is taken from the priority label in the text, such as "[P1]".
 func markdownFields(record *value) *value {
 	members := map[string]*value{}
 	for key, v := range record.members {
 		empty := v.kind == null || v.kind == list && len(v.list) == 0
-		if !empty && !slices.Contains(storeOnlyFields, key) {
+		if !empty && isInMarkdown(key) {
 			members[key] = v
 		}
 	}

@@ -161,7 +161,7 @@ func (x examination) checkStateFileSyntax(
 			x.Health.warnOfWorkAtRisk("state_file_edited", describeTypedEdit(typed)+", and `project` erases the edit")
 			need = repeatTheEdit
 		}
-	case broken == nil && untested, unparsed == nil && release == "":
+	case broken == nil && untested, unparsed == nil && (release == "" || release.ShortensStateFile()):
 		return false
 	case unparsed == nil:
 		why = "a later release has shortened it, and wrote line " + strconv.Itoa(found.Foreign)

@@ -136,7 +136,9 @@ func (d Rendering) isCurrentForLaterLoopX(ctx context.Context, env *observe.Env,
 		return false
 	}
 	program, _ := env.LoopX.Find(ctx) // without a LoopX, nothing is known to refuse the file
-	if program.Release.Known() || program.Release == "" && !found.Shortened {
+	_, unparsed := legacy.Parse(state).Read(legacy.Later)
+	isOwnForm := program.Release.ShortensStateFile() && unparsed == nil
+	if program.Release.Known() && !isOwnForm || program.Release == "" && !found.Shortened {
 		return false
 	}
 	_, all, _ := legacy.Shows(state, d.Head.Projection) // CheckDisplay has parsed the file

@@ -31,6 +31,8 @@ type UnfitValues struct {
 func (d Rendering) findUnfitValues(ctx context.Context, env *observe.Env) *UnfitValues {
 	state := legacy.UndoFormatting(d.Before.State, d.Head.Projection)
 	_, findings := legacy.Fit(state, d.Head.Projection, d.Before.Declarations())
+	isDisplayed := func(found legacy.Finding) bool { return found.Code == legacy.CodeConditionUnsupported }
+	findings = slices.DeleteFunc(findings, isDisplayed)
 	todos := head.Of(d.Head.Projection).Todos
 	isFinished := func(found legacy.Finding) bool { return todos.Of(found.TodoID).Text("status") == "done" }
 	fields := map[string][]string{}

@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
 // The exceptions that apply only to FromRendered.
@@ -19,8 +20,11 @@ const (
 	exceptUnhealthyStore = "health and turns: LoopX checks the health of archived Todos only in a store"
 )
 
-// storeOnlyFields have no place in a row. LoopX 1.2 and 1.3 do not read last_actor_agent_id from one.
-var storeOnlyFields = []string{"created_by", "last_actor_agent_id", "completion_result", "handoff_note"}
+// needsStore reports whether a member of a listed Todo is a stored field that LoopX does not get from a row.
+// LoopX 1.2 and 1.3 do not read last_actor_agent_id from one.
+func needsStore(name string) bool {
+	return name == "last_actor_agent_id" || slices.Contains(recordFields, name) && legacy.LosesField(name)
+}
 
 // reasonRenderedFieldMayDiffer is the reason why a field may differ between a rendered Todo and the stored one, or "".
 // The order of a list is compared even though the indexes are not.
@@ -35,7 +39,7 @@ func (c *comparer) reasonRenderedFieldMayDiffer(name string, rendered, stored ma
 		return exceptRowIndex
 	case !isRendered && head.Absent(encode(stored[name])):
 		return exceptNull
-	case !isRendered && slices.Contains(storeOnlyFields, name):
+	case !isRendered && needsStore(name):
 		return exceptStoreOnly
 	case name == "completion_validation_revision", name == "completion_validation_revision_history":
 		return exceptStoreOnly // every row has the first revision
