@@ -60,7 +60,7 @@ func (d direction) testsFreezeWithLoopX() bool {
 
 func (f *Flow) loopXObeysSelector() bool {
 	r := f.env().LoopXOfProject().Found()
-	return (r.Known() || r.Read()) && !r.IgnoresSelector()
+	return r.Known() && !r.IgnoresSelector()
 }
 
 // freezeSelectorSoReadersWait freezes the selector so that new readers wait, and lets reads finish

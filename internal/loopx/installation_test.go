@@ -52,14 +52,6 @@ func TestRootDoesNotEnterAnotherUsersProject(t *testing.T) {
 	}
 }
 
-func TestReleasesThatWereOnlyRead(t *testing.T) {
-	for release, read := range map[Release]bool{"2.2.0": true, "2.3.0": true, "2.4.0": true, "2.4.1": true, "2.4.2": false, "2.4.0rc1": false, "2.5.0": false} {
-		if release.Read() != read || release.Known() {
-			t.Errorf("%s: read %v, tested %v", release, release.Read(), release.Known())
-		}
-	}
-}
-
 func TestNodeIsAskedOnceForAllProjects(t *testing.T) {
 	for _, answer := range []string{"20.1.0 none", "24.21.0 3.53.4"} {
 		dir := t.TempDir()

@@ -18,7 +18,7 @@ type Release string
 
 // Newest is the newest release that has been tested. Later ones are assumed to keep its capabilities, except as the
 // table of releases says, until a trial on a copy shows otherwise.
-const Newest Release = "2.1.1"
+const Newest Release = "2.4.10"
 
 // releaseRange is the releases from since up to, but not including, until.
 type releaseRange struct{ since, until Release }
@@ -68,10 +68,7 @@ var (
 		"supervise_recommendation":               "2.4.10",
 	}
 	// The last patch release of each series.
-	testedSeries = []Release{"1.0.5", "1.1.0", "1.2.4", "1.3.1", "1.4.2", "2.0.0", Newest}
-
-	// The rest of the table is read from LoopX's source and release notes, and has not been run.
-	seriesFromSource = []Release{"2.2.0", "2.3.0", "2.4.1"}
+	testedSeries = []Release{"1.0.5", "1.1.0", "1.2.4", "1.3.1", "1.4.2", "2.0.0", "2.1.1", "2.2.0", "2.3.0", Newest}
 )
 
 // numbers returns the major, minor and patch numbers. A suffix such as "rc1" is ignored.
@@ -97,19 +94,11 @@ func (r Release) inRange(s releaseRange) bool {
 
 // Known reports whether the table of releases was tested with this release, so that it needs no trial on a copy.
 func (r Release) Known() bool {
-	return r.isInReleaseSeries(testedSeries) || r.isFinal() && r.numbers()[0] == 0
+	return r.isInTestedSeries() || r.isFinal() && r.numbers()[0] == 0
 }
-
-// Read reports whether the table's entries for this release were derived from LoopX's source, without running it.
-func (r Release) Read() bool { return r.isInReleaseSeries(seriesFromSource) }
 
 // Untested says why a release that is not Known gets a trial.
-func (r Release) Untested() string {
-	if r.Read() {
-		return "LoopX " + string(r) + " is known from its source only"
-	}
-	return "LoopX " + string(r) + " is not a known release"
-}
+func (r Release) Untested() string { return "LoopX " + string(r) + " is not a known release" }
 
 // isFinal is false for pre-releases and development builds.
 func (r Release) isFinal() bool {
@@ -117,8 +106,8 @@ func (r Release) isFinal() bool {
 	return string(r) == fmt.Sprintf("%d.%d.%d", n[0], n[1], n[2])
 }
 
-func (r Release) isInReleaseSeries(lastPatches []Release) bool {
-	return r.isFinal() && slices.ContainsFunc(lastPatches, func(last Release) bool {
+func (r Release) isInTestedSeries() bool {
+	return r.isFinal() && slices.ContainsFunc(testedSeries, func(last Release) bool {
 		return slices.Equal(r.numbers()[:2], last.numbers()[:2]) && !last.before(r)
 	})
 }

@@ -1,5 +1,4 @@
 package loopx
 
-// MayLackPostgreSQLStore reports whether the release is later than the last one that is known to publish its own
-// PostgreSQL store.
-func (r Release) MayLackPostgreSQLStore() bool { return Release("2.4.0").before(r) }
+// MayLackPostgreSQLStore reports whether the release is one of those that no longer publish a PostgreSQL store.
+func (r Release) MayLackPostgreSQLStore() bool { return !r.before("2.4.2") }

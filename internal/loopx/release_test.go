@@ -59,6 +59,7 @@ func TestRewrittenJournalPromisesOnlyReleasesThatKnowItsFields(t *testing.T) {
 
 func TestKnownReleases(t *testing.T) {
 	for r, want := range map[Release]bool{"0.5.1": true, "1.2.3": true, "2.1.1": true,
+		"2.2.0": true, "2.3.0": true, "2.4.2": true, "2.4.10": true, "2.4.11": false, "2.5.0": false,
 		"": false, "1.2.5": false, "1.5.0": false, "2.1.1rc1": false, "2.1.1.dev3+g1": false, "2.1.2": false, "10.0.0": false} {
 		if r.Known() != want {
 			t.Errorf("%q is known: %v", r, !want)

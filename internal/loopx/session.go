@@ -194,7 +194,7 @@ func (s *Session) fixedEnv() []string {
 	idle := min(max(minIdleTime, s.timeout), time.Hour)
 	return []string{"TMPDIR=" + s.home, "TEMP=" + s.home, "TMP=" + s.home, "PYTHONUTF8=1", "PYTHONDONTWRITEBYTECODE=1",
 		"LOOPX_USAGE_PING=0", "LOOPX_EFFECT_RUNTIME_IDLE_MS=" + strconv.FormatInt(idle.Milliseconds(), 10),
-		"LOOPX_CONTEXT_DELIVERY=off", // from about 2.3, a turn's decision is otherwise saved in a file
+		"LOOPX_CONTEXT_DELIVERY=off", // from 2.2, a turn's decision may otherwise be saved in a file
 		"LOOPX_MIGRATE_HOOK=off"}     // a session that needs the hook brings its own
 }
 
