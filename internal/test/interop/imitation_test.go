@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
@@ -21,7 +22,7 @@ const laterRelease = "2.4.1"
 // monitors with a scope, todo list --include-archived, and the conversion of pause values.
 func laterLoopX(t testing.TB) string {
 	t.Helper()
-	loopx, site := privateLoopX(t)
+	loopx, site := privateCopyOf(t, packaged)
 	upgradeToLater(t, site)
 	return loopx
 }
@@ -30,7 +31,7 @@ func laterLoopX(t testing.TB) string {
 var laterBehaviour = map[string][]string{
 	"cli_runtime.py":                                    {"refer_to_listed_todos", "deliver_turn_by_reference"},
 	"control_plane/effect_runtime.py":                   {"offer_stdio_transport"},
-	"control_plane/projects/registry_codec.py":          {"refuse_pause_values", "keep_registry_preimages"},
+	"control_plane/projects/registry_codec.py":          {"refuse_pause_values"},
 	"control_plane/todos/list_readback.py":              {"refuse_markdown"},
 	"control_plane/todos/machine_section_projection.py": {"shorten_state_file"},
 	"control_plane/work_items/attention_queue.py":       {"isolate_unavailable_goals"},
@@ -40,7 +41,7 @@ var laterBehaviour = map[string][]string{
 // archivesAtThirteen archives the oldest done Todos of a role in the commit that completes the thirteenth.
 const archivesAtThirteen = `const doneBefore = (head.head.todos as JsonObject[]).filter((old) => old.status === "done" &&
     old.archive_state === "active" && old.role === target.todo.role && !mutations.some((m) => m.todo?.todo_id === old.todo_id));
-  if (changed && head.provider_revision.startsWith("sqlite:") && doneBefore.length >= 12) {
+  if (changed && doneBefore.length >= 12) {
     doneBefore.sort((a, b) => String(a.updated_at).localeCompare(String(b.updated_at)));
     for (const old of doneBefore.slice(0, -9)) mutations.push({kind: "todo_upsert", todo: {...old, archive_state: "archive"}});
   }
@@ -50,19 +51,40 @@ const archivesAtThirteen = `const doneBefore = (head.head.todos as JsonObject[])
 const keepsDeclaredFields = `{...coordinationTodoReadModel(nextTodos, readModel.schema_version),
   ...nextTodos.every((todo) => Object.keys(todo).every((key) => readModel.contract_fields.includes(key))) && {contract_fields: readModel.contract_fields}}`
 
-// upgradeToLater turns the private installation of 2.1.1 in a site-packages folder into the imitation.
+// servesStdio is the entry file of the stdio transport.
+const servesStdio = `import {createInterface} from "node:readline";
+import {effectRuntimeErrorPayload} from "./effect_runtime_errors.ts";
+import {createEffectRuntimeHandlers, dispatchEffectRuntimeMethod} from "./effect_runtime_handlers.ts";
+
+const handlers = createEffectRuntimeHandlers({fingerprint: process.argv[2], requestShutdown() {}});
+for await (const line of createInterface({input: process.stdin})) {
+  const {request_id, method, params} = JSON.parse(line);
+  const outcome = await dispatchEffectRuntimeMethod(handlers, method, params).then(
+    (result) => ({ok: true, result}), (error) => ({ok: false, error: effectRuntimeErrorPayload(error)}));
+  console.log(JSON.stringify({schema_version: "loopx_effect_runtime_response_v1", request_id, ...outcome}));
+}
+`
+
+// upgradeToLater turns the private installation of 2.1.1 in a site-packages folder into the imitation. It leaves a
+// real release alone that has the stdio transport, and so is 2.4.0 or later.
 func upgradeToLater(t testing.TB, site string) {
 	t.Helper()
+	if pathname.Exists(filepath.Join(site, "loopx", "control_plane", "effect_runtime_stdio.ts")) {
+		return
+	}
 	const commitsCompletion = "return commitTerminalResult(store, input, requestSha, head, result, mutations,"
 	in := func(path string) string { return filepath.Join(site, "loopx", path) }
 	for path, pairs := range map[string][]string{
-		"__init__.py":                            {`"` + newest + `"`, `"` + laterRelease + `"`},
+		"__init__.py":                            {`"` + packaged + `"`, `"` + laterRelease + `"`},
 		"control_plane/effect_runtime.py":        {"_BYTES = 2 * 1024 * 1024", "_BYTES = 8 * 1024 * 1024"},
 		"control_plane/effect_runtime_server.ts": {"_BYTES = 2 * 1024 * 1024", "_BYTES = 8 * 1024 * 1024"},
 		"control_plane/todos/machine_region.py":  {"or legacy_continuation", `or legacy_continuation or content.startswith("<!-- loopx:todo-archive-pointer ")`},
 		"control_plane/work_items/context_readback.py": {`{"packet": payload}`, `dict(packet=payload)`,
 			`"hook_dispatch": hook_dispatch,`, `"hook_dispatch": hook_dispatch, "source_context": dict(runtime_root=str(runtime_root.resolve()), goal_id=goal_id),`},
 		"control_plane/coordination/todo_terminal_lifecycle.ts": {commitsCompletion, archivesAtThirteen + commitsCompletion},
+		"control_plane/work_items/task_lease_acquire_decision.ts": { // only leases in one worktree conflict
+			"!writeScopesOverlap(command.write_scopes, other.write_scopes)) continue;", "!sameCheckout) continue;",
+			`"write_scope_conflict"`, `"workspace_lease_conflict"`},
 		"control_plane/coordination/coordination_projection.ts": {
 			"coordinationTodoReadModel(nextTodos, readModel.schema_version)", keepsDeclaredFields,
 			`  ["completion_receipt_id"],`, `  ["completion_receipt_id"], ["material_change_scope", "material_change_scope_generations"],`},
@@ -73,14 +95,10 @@ func upgradeToLater(t testing.TB, site string) {
 	rewriteFiles(t, in("control_plane/coordination/coordination_state_contract*"),
 		strings.NewReplacer(`"material_change_generation",`, fields, `'material_change_generation',`, fields).Replace)
 
-	// The PostgreSQL store is no longer public.
-	rewriteFiles(t, in("control_plane/*/*.ts"), strings.NewReplacer("postgresql_authority_store.ts", "private_store.ts").Replace)
-	clitest.Must(t, os.Rename(in("control_plane/coordination/postgresql_authority_store.ts"), in("control_plane/coordination/private_store.ts")))
-
 	script, err := os.ReadFile(filepath.Join("testdata", "imitation.py"))
 	clitest.Must(t, err)
 	clitest.Must(t, os.WriteFile(in("imitation.py"), script, 0o644))
-	clitest.Must(t, os.WriteFile(in("control_plane/effect_runtime_stdio.ts"), []byte(`import "./effect_runtime_server.ts";`), 0o644))
+	clitest.Must(t, os.WriteFile(in("control_plane/effect_runtime_stdio.ts"), []byte(servesStdio), 0o644))
 	for path, changes := range laterBehaviour {
 		for _, change := range changes {
 			rewriteFiles(t, in(path), func(source string) string {
@@ -89,8 +107,8 @@ func upgradeToLater(t testing.TB, site string) {
 		}
 	}
 	record := filepath.Join(site, "loopx-"+laterRelease+".dist-info")
-	clitest.Must(t, os.Rename(filepath.Join(site, "loopx-"+newest+".dist-info"), record))
-	replaceIn(t, filepath.Join(record, "METADATA"), "\nVersion: "+newest, "\nVersion: "+laterRelease)
+	clitest.Must(t, os.Rename(filepath.Join(site, "loopx-"+packaged+".dist-info"), record))
+	replaceIn(t, filepath.Join(record, "METADATA"), "\nVersion: "+packaged, "\nVersion: "+laterRelease)
 }
 
 // rewriteFiles applies change to the files that match a pattern, and requires that it alters at least one.

@@ -1,19 +1,18 @@
-"""Makes a private copy of LoopX 2.1.1 behave as 2.4.1 does, as far as that is known from its source.
+"""Makes a private copy of LoopX 2.1.1 behave as 2.4.1 does, as far as this program's tests need it.
 
 imitation_test.go installs this file as loopx.imitation, and routes LoopX's functions through it.
 """
-import atexit
+import contextlib
+import functools
 import json
 import os
-import shutil
 import subprocess
 import sys
-import tempfile
+import threading
 import types
-from pathlib import Path
 
 POINTER = "<!-- loopx:todo-archive-pointer authority=sqlite_v0 "
-SHOWN_DONE, TEXT_LIMIT = 5, 160
+SHOWN_DONE, TEXT_LIMIT, NOTE_LIMIT, SCOPES_LIMIT = 5, 160, 512, 120
 
 
 def hidden_todos(records, order):
@@ -29,12 +28,16 @@ def hidden_todos(records, order):
 
 def shorten(record):
     """A record as it is shown, and the names of the fields that it has lost."""
-    lost = [key for key in ("note", "evidence", "reason", "required_write_scopes") if len(str(record.get(key))) > TEXT_LIMIT]
+    lost = [key for key in ("note", "evidence", "reason", "completion_result") if record.get(key)]
+    if "note" in lost and record["status"] != "done" and len(record["note"]) <= NOTE_LIMIT:
+        lost.remove("note")
+    if sum(map(len, record.get("required_write_scopes") or [])) > SCOPES_LIMIT:
+        lost.append("required_write_scopes")
     short = {key: value for key, value in record.items() if key not in lost}
     if len(record["text"]) > TEXT_LIMIT:
         short["text"] = record["text"][:TEXT_LIMIT - 3].rstrip() + "..."
         short.pop("title", None)
-        lost.append("text")
+        lost.insert(0, "text")
     return short, lost
 
 
@@ -101,19 +104,6 @@ def refuse_pause_values(module):
         return registry
 
     module.load_registry = load_or_refuse
-
-
-def keep_registry_preimages(module):
-    write = module._atomic_write_bytes
-
-    def save_and_write(path, *args, **named):
-        if path.exists():
-            folder = path.parent / "backups" / "registry-preimages"
-            folder.mkdir(parents=True, exist_ok=True)
-            shutil.copy(path, folder / (path.name + ".previous"))
-        write(path, *args, **named)
-
-    module._atomic_write_bytes = save_and_write
 
 
 def send_part_of_decision(module):
@@ -185,19 +175,46 @@ def deliver_turn_by_reference(module):
     module.print_payload = print_reference
 
 
+class EffectRuntimeStdio:
+    """A Node.js child that answers each line on its standard input, and ends when that closes."""
+
+    def __init__(self, argv, env):
+        self.child = subprocess.Popen(argv, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+
+    def exchange(self, frame):
+        self.child.stdin.write(frame)
+        self.child.stdin.flush()
+        return self.child.stdout.readline()
+
+
 def offer_stdio_transport(module):
-    """Each command has a Node.js child of its own, with another entry file. It is still reached over TCP."""
+    """Each command has a Node.js child of its own, without a locator or a port."""
+    module.EffectRuntimeStdio = EffectRuntimeStdio
     if os.environ.get("LOOPX_EFFECT_RUNTIME_TRANSPORT") != "stdio":
         return
-    folder, start = tempfile.mkdtemp(), module._start_runtime
-    atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    one_request = threading.Lock()
 
-    def start_child(args, **named):
-        child = subprocess.Popen([word.replace("effect_runtime_server.ts", "effect_runtime_stdio.ts") for word in args], **named)
-        atexit.register(child.kill)
-        return child
+    @functools.cache
+    def start_child():
+        entry = str(module._control_plane_root() / "effect_runtime_stdio.ts")
+        argv = [module._node_executable(), "--no-warnings", "--experimental-strip-types", entry, module._runtime_fingerprint()]
+        return module.EffectRuntimeStdio(argv, dict(os.environ))
 
-    # The copy of the function has its own globals, as one in another module would.
-    own_subprocess = types.SimpleNamespace(**dict(vars(subprocess), Popen=start_child))
-    module._start_runtime = types.FunctionType(start.__code__, dict(vars(module), subprocess=own_subprocess))
-    module._runtime_dir = lambda: Path(folder)
+    class Connection(contextlib.nullcontext):
+        """Stands in for the socket, so that 2.1.1 still encodes requests and decodes answers."""
+
+        def __init__(self, address, timeout):
+            super().__init__()
+
+        def settimeout(self, timeout):
+            pass
+
+        def sendall(self, frame):
+            with one_request:
+                self.answer = start_child().exchange(frame)
+
+        def recv(self, size):
+            return self.answer
+
+    module.socket = types.SimpleNamespace(**dict(vars(module.socket), create_connection=Connection))
+    module._read_info = lambda path, fingerprint: {"token": "", "host": "", "port": 0}
