@@ -79,21 +79,7 @@ func checkCompatible(p loopx.Program, sites []string) error {
 			return hold.Refuse(hold.KindRefused, "loopx_hook_mismatch", "%s of LoopX %s is not as the installed hook needs it; use exec", want.file, p.Release)
 		}
 	}
-	if usesStdioTransport(sites) {
-		return hold.Refuse(hold.KindRefused, "loopx_hook_mismatch", "the hook does not work with %s=stdio; use exec", transportVariable)
-	}
 	return nil
-}
-
-const transportVariable = "LOOPX_EFFECT_RUNTIME_TRANSPORT"
-
-// usesStdioTransport reports whether LoopX starts Node.js for each command, in a way that the loader does not patch.
-// Releases up to 2.1 ignore the variable.
-func usesStdioTransport(sites []string) bool {
-	return os.Getenv(transportVariable) == "stdio" && slices.ContainsFunc(sites, func(site string) bool {
-		source, _ := system.ReadFile(filepath.Join(site, "loopx", "control_plane", "effect_runtime.py"))
-		return bytes.Contains(source, []byte(transportVariable)) || pathname.Exists(filepath.Join(site, "loopx", "control_plane", "runtime", "stdio_transport.py"))
-	})
 }
 
 // Check returns why a LoopX does not reach shared Goals without exec, or nil. It only reads files.

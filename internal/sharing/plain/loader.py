@@ -88,7 +88,10 @@ def drop_ended_exec() -> bool:
 
 
 def preload_hook(runtime: Any) -> None:
-    """Gives LoopX's background process the hook, and a locator of its own so that none without the hook is used."""
+    """Gives LoopX's Node.js process the hook, with either transport.
+
+    A background process also gets a locator of its own, so that none without the hook is used.
+    """
     from urllib.parse import quote
 
     files = b"".join(read(os.path.join(HERE, name)) for name in ("plain.cjs", "hook.cjs", "gateway.json"))
@@ -98,10 +101,13 @@ def preload_hook(runtime: Any) -> None:
     entry = json.dumps(os.path.join(HERE, "plain.cjs"))
     script = f'import {{createRequire}} from "node:module"; try {{ createRequire({entry})({entry}); }} catch {{}}'
 
+    def with_hook(args: Any) -> list[str]:
+        return [args[0], "--import", "data:text/javascript," + quote(script), *args[1:]]
+
     class Popen(runtime.subprocess.Popen):  # type: ignore[misc]
         def __init__(self, args: Any, *rest: Any, **named: Any) -> None:
             if isinstance(args, list) and server in args:
-                args = [args[0], "--import", "data:text/javascript," + quote(script), *args[1:]]
+                args = with_hook(args)
             super().__init__(args, *rest, **named)
 
     def own_locator(*args: Any, **named: Any) -> Any:
@@ -110,6 +116,16 @@ def preload_hook(runtime: Any) -> None:
             return path.with_name(f"{path.stem}-{digest}{path.suffix}")
         except Exception:
             return path
+
+    if hasattr(runtime, "EffectRuntimeStdio"):  # from LoopX 2.4, a command can have a Node.js child of its own
+
+        class Stdio(runtime.EffectRuntimeStdio):  # type: ignore[misc]
+            def __init__(self, *args: Any, **named: Any) -> None:
+                if args and isinstance(args[0], (list, tuple)):
+                    args = (with_hook(args[0]), *args[1:])
+                super().__init__(*args, **named)
+
+        runtime.EffectRuntimeStdio = Stdio
 
     proxy = type(sys)("subprocess")
     proxy.__dict__.update(vars(subprocess), Popen=Popen)

@@ -2,7 +2,7 @@
 // loopx-migrate exec.
 //
 // A constant .pth file in LoopX's site-packages runs loader.py from the user's state directory. The loader's presence
-// is the user's consent: without it the .pth file does nothing. The loader makes LoopX's background process load
+// is the user's consent: without it the .pth file does nothing. The loader makes LoopX's Node.js process load
 // plain.cjs, which loads the gateway's hook and starts a gateway on demand. LoopX supports none of this.
 package plain
 

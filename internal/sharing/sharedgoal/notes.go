@@ -16,7 +16,9 @@ const WithoutHook = "Plain loopx cannot open shared Goals, and outside a project
 
 // Limits says what stops working in PostgreSQL, even with the hook.
 var Limits = Note{"Limits",
-	"`loopx shared-goal-alignment` and `checkpoint-context` do not work in PostgreSQL; `backup-state` does not back it up"}
+	"in PostgreSQL, `loopx shared-goal-alignment` and `checkpoint-context` do not work, " +
+		"and LoopX cannot close out or continue work that has lost its lease, or attach an Explore finding to work; " +
+		"an agent without network access cannot reach the Goal; `backup-state` does not back it up"}
 
 // NotesWithoutHook returns those of the Consequences that the hook ends.
 func NotesWithoutHook() []Note {

@@ -183,6 +183,24 @@ func TestInteropPlainLoopXOnAJoinedHost(t *testing.T) {
 	}
 }
 
+func TestInteropTheHookWorksWithTheStdioTransport(t *testing.T) {
+	t.Parallel()
+	u, desk, _ := newPlainUser(t)
+	upgradeToLater(t, u.site)
+	u.migrate("hook", "--yes").OK(t)
+	overStdio := u.With("LOOPX_EFFECT_RUNTIME_TRANSPORT=stdio", "TMPDIR="+u.Home)
+
+	overStdio.RunJSON(u.loopxProgram, "--format=json", "todo", "add", "--goal-id", goalID, "--role", "agent",
+		"--text", "[P1] Grease the winch").OK(t)
+
+	requireTexts(t, desk.loopx("todo", "list", "--goal-id", goalID).OK(t).Text, "Grease the winch")
+	clitest.Await(t, "the gateway ends with the command", func() bool { return !u.hasGateway() })
+	status := overStdio.RunJSON(u.program, "--output=json", "--loopx", u.loopxProgram, "status").OK(t)
+	if status.Str("facts", "hook") != "installed" {
+		t.Errorf("status\n%s", status)
+	}
+}
+
 // TestABrokenHookSparesLocalGoals_Slow: after each break a local Goal adds, leases and completes, and the shared one is refused.
 func TestABrokenHookSparesLocalGoals_Slow(t *testing.T) {
 	t.Parallel()

@@ -109,14 +109,6 @@ var sharedConditions = []sharedCondition{
 		}
 		return undo
 	}},
-	{name: "stdio transport", only: "hook", answer: "no", code: hookMismatch, says: "stdio; use exec", cause: func(p *pair) func() {
-		plane := filepath.Join(p.site, "loopx", "control_plane")
-		clitest.Must(p.T, os.WriteFile(filepath.Join(plane, "effect_runtime_stdio.ts"), []byte(`import "./effect_runtime_server.ts";`), 0o600))
-		undo := replaceIn(p.T, filepath.Join(plane, "effect_runtime.py"), "str(_runtime_server_path())",
-			`str(_runtime_server_path()).replace("server", os.environ.get("LOOPX_EFFECT_RUNTIME_TRANSPORT", "server"))`)
-		p.route = []string{"env", "LOOPX_EFFECT_RUNTIME_TRANSPORT=stdio"}
-		return func() { undo(); p.route = nil }
-	}},
 	{name: "broken hook under exec", only: "hook", answer: "yes", says: "through loopx-migrate exec", cause: func(p *pair) func() {
 		undo := whileAway(p.T, p.hookFile("hook.cjs"))
 		p.route = []string{p.program, "exec", "--"}
