@@ -1,11 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"net"
 	"os"
+	"os/exec"
 	"os/user"
 	"path/filepath"
 	"strconv"
@@ -85,6 +87,7 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 	log := slog.New(slog.NewTextHandler(e.stderr, &slog.HandlerOptions{Level: min(g.logLevel, slog.LevelInfo)}))
 	config := e.newGatewayConfig(g)
 	config.Root = served.Root
+	config.LoopX = g.loopx
 	config.Users = users
 	config.Log = log
 	if err := serveGateway(ctx, c, config); err != nil {
@@ -198,6 +201,13 @@ func (e *env) gatewayUnit(c *cli.Context, g globals, root string) (*answer.Answe
 	}
 	if c.IsSet("listen") {
 		argv = append(argv, "--listen="+c.String("listen"))
+		// systemd has its own PATH, on which the service may find no LoopX, or another one.
+		if path, err := exec.LookPath(cmp.Or(g.loopx, "loopx")); err == nil {
+			if path, err = filepath.Abs(path); err != nil {
+				return nil, err
+			}
+			argv = append(argv, "--loopx="+path)
+		}
 	}
 	for _, flag := range []string{"tls-cert", "tls-key"} {
 		if c.String(flag) == "" {

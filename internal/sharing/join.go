@@ -105,6 +105,9 @@ func (j *joinRun) run(ctx context.Context) (err error) {
 	if err := j.contactService(ctx); err != nil {
 		return err
 	}
+	if err := j.LoopX.checkTodoFields(ctx, j.project.Registration.Project, j.description.TodoFields); err != nil {
+		return err
+	}
 	work, err := j.collectLocalWork(ctx)
 	if err != nil {
 		return err

@@ -43,6 +43,18 @@ func (l LoopX) run(ctx context.Context, project, registry, root string, words ..
 		WithRemedy("put a working LoopX on PATH, or give --loopx; `loopx doctor` checks an installation")
 }
 
+// checkTodoFields refuses a LoopX that is known to lack one of the Todo fields of a Goal's head.
+func (l LoopX) checkTodoFields(ctx context.Context, project string, declared []string) error {
+	installation := &loopx.Installation{Program: l.Program, Timeout: l.Timeout}
+	program, _ := installation.In(project).Find(ctx) // the first command reports a LoopX that does not run
+	problem := program.Release.FieldProblem(declared)
+	if problem == nil {
+		return nil
+	}
+	return hold.Refuse(hold.KindRefused, problem.Code, "this host could not read the Goal: its %s", problem.Detail).
+		WithRemedy("after the upgrade, run join again with the same invitation")
+}
+
 // CheckAgents refuses ids that LoopX would refuse or normalize.
 func CheckAgents(agents []string) error {
 	for _, agent := range agents {

@@ -15,6 +15,9 @@ func init() {
 			acceptIf("you would run that command yourself"),
 		note("agent_not_listed", "A commit would give a lease or a claim to an agent that is not registered for the shared Goal.",
 			"Register the agent with `loopx register-agent`, on the serving host if there is one."),
+		note("serving_loopx_too_old",
+			"The service refused a commit that adds a Todo field which the serving host's LoopX does not know.",
+			"Upgrade LoopX on the serving host and then on the others. The service needs no restart."),
 		note("lease_epoch_fell", "The service refused a commit that would lower a lease's epoch or version.", "LoopX never does this. Find the host with `grants`."),
 	)
 }

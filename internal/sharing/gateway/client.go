@@ -37,6 +37,8 @@ type Description struct {
 	WantedValidations  []string       `json:"wanted_validations,omitempty"` // digests of commands that the service lacks
 	// AddsAgents says that the service registers agents for joined hosts. Release 0.5 and earlier do not.
 	AddsAgents bool `json:"adds_agents,omitempty"`
+	// TodoFields are the fields that the head declares, for a host that is joining. Release 0.18 sends none.
+	TodoFields []string `json:"todo_fields,omitempty"`
 }
 
 // transport sends a request to a gateway and returns its answer, each a line of JSON.

@@ -56,6 +56,9 @@ func (g *servedGoal) describe(ctx context.Context, c caller, arguments canonical
 		d.Store, d.Glance.End = ref.Kind, authority.Applied{Cursor: head.Cursor, Revision: head.Revision}
 		return err
 	})
+	if c.invited {
+		d.TodoFields = declaredTodoFields(head.Projection)
+	}
 	if err != nil || string(arguments[argFollows]) != "true" || c.invited {
 		return d, err
 	}

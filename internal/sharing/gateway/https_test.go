@@ -40,6 +40,7 @@ type serviceRig struct {
 	rig
 	Endpoint
 	root, token string
+	loopx       string // the program of the serving host's LoopX, which does not exist at first
 	log         *os.File
 	secrets     []string
 }
@@ -48,7 +49,7 @@ const sqliteIdentity = "sqlite:0123456789abcdef0123456789abcdef"
 
 func newServiceRig(t *testing.T, timeout time.Duration) *serviceRig {
 	t.Helper()
-	r := &serviceRig{rig: rig{T: t}, root: t.TempDir()}
+	r := &serviceRig{rig: rig{T: t}, root: t.TempDir(), loopx: filepath.Join(t.TempDir(), "loopx")}
 	require.NoError(t, os.WriteFile(filepath.Join(r.root, "registry.json"), []byte(`{"goals": [{"id": "other"},
 		{"id": "shop", "coordination": {"registered_agents": ["ana"]}}]}`), 0o600))
 	for _, goal := range []string{"other", "shop"} {
@@ -74,7 +75,8 @@ func newServiceRig(t *testing.T, timeout time.Duration) *serviceRig {
 	t.Cleanup(r.expectNoStoredSecret)
 	t.Cleanup(runInBackground(context.Background(), func(ctx context.Context) {
 		log := slog.New(slog.NewTextHandler(r.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-		if err := ServeTLS(ctx, listener, certificate, Config{Stores: store.Opener{}, Root: r.root, Timeout: timeout, Log: log}); err != nil {
+		config := Config{Stores: store.Opener{}, Root: r.root, LoopX: r.loopx, Timeout: timeout, Log: log}
+		if err := ServeTLS(ctx, listener, certificate, config); err != nil {
 			t.Error(err)
 		}
 	}))

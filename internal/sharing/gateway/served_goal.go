@@ -209,7 +209,7 @@ func (g *servedGoal) applyCommit(ctx context.Context, c caller, arguments canoni
 			return err
 		}
 		defer release()
-		if request.Projection, err = g.checkCommit(c, head, arguments); err != nil {
+		if request.Projection, err = g.checkCommit(ctx, c, head, arguments); err != nil {
 			return err
 		}
 		if err := g.trail.append(Event{Host: c.name, Event: "commit", OperationID: request.OperationID, Cursor: head.Cursor + 1}); err != nil {
@@ -236,7 +236,8 @@ func (g *servedGoal) applyCommit(ctx context.Context, c caller, arguments canoni
 }
 
 // checkCommit applies the service's rules to a commit that is to follow head, and returns its state.
-func (g *servedGoal) checkCommit(c caller, head authority.Head, arguments canonical.Map) (authority.Canonical, error) {
+func (g *servedGoal) checkCommit(ctx context.Context, c caller, head authority.Head,
+	arguments canonical.Map) (authority.Canonical, error) {
 	current := authority.Applied{Cursor: head.Cursor, Revision: head.Revision}
 	// This also catches a revision from before a migration, which this store would reject as malformed.
 	if head.Revision != parseCommit(arguments).Expected {
@@ -250,6 +251,9 @@ func (g *servedGoal) checkCommit(c caller, head authority.Head, arguments canoni
 		registration, err := g.readRegistration(c.hosts)
 		return registration.Agents, err
 	}); err != nil {
+		return nil, err
+	}
+	if err := g.checkAddedTodoFields(ctx, c, head.Projection, state); err != nil {
 		return nil, err
 	}
 	if until := earliestLeaseTakeover(head.Projection, state, g.Now(), c.sentAt); !until.IsZero() {

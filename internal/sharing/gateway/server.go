@@ -40,6 +40,9 @@ type Config struct {
 	// Follow is a runtime root whose joined Goals the gateway keeps current. It does the same for Root and for the
 	// roots that agents' calls name.
 	Follow string
+	// LoopX is the LoopX of this host's agents, as in loopx.Installation.Program. The service keeps its Goals readable
+	// for that one.
+	LoopX string
 	// Users are the user ids admitted in addition to the gateway's own.
 	Users []int
 	// Timeout limits each of waiting, receiving, querying and answering. Zero is 10 seconds.
