@@ -52,7 +52,7 @@ var keysByGroup = map[Group][]string{
 		"coordination.todo_lifecycle_authority"},
 	Identity: {"id", "repo", "state_file", "creation_operation_id", "project_id", "goal_instance_id",
 		"coordination.storage_target", "coordination.thread_agent_bindings", "coordination.runtime_shadow",
-		"coordination.authority_shadow", "coordination.completed_migrations"},
+		"coordination.authority_shadow", "coordination.completed_migrations", "provenance", "lifetime"},
 	Binding: {"spawn_policy.execution_config", "control_plane.issue_fix", "control_plane.lark_*",
 		"control_plane.reward_memory", "control_plane.periodic_report"},
 	External: {"remote_authority", "external_capability_bindings", "state_event_log", "state_events_file", "event_log"},

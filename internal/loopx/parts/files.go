@@ -82,8 +82,8 @@ var (
 	Notes = File{Name: "notes", Base: Project, pattern: ".loopx/goals/{id}", Reach: Travels, Commands: true}
 	// Ledgers are written by LoopX's domain packs.
 	Ledgers = File{Name: "domain ledgers", Base: Project, pattern: ".loopx/domain-state/{id}", Reach: Travels}
-	// Requests holds the requests between agents, for all Goals.
-	Requests = File{Name: "requests between agents", pattern: ".local/manager-context", Named: true, Shared: true}
+	// Monitors has the scopes, last results and deliveries of the monitors that LoopX's steward runs.
+	Monitors = File{Name: "monitors", pattern: "steward-monitors/{id}", Reach: Travels}
 	// Automations belong to a Goal if their prompt names it.
 	Automations = File{Name: "automations", Base: Home, pattern: ".codex/automations", Commands: true, Named: true, Shared: true}
 )
@@ -98,7 +98,7 @@ var formerNotes = []File{
 // files is the table of parts. A part comes before any folder that contains it.
 var files = []File{
 	Runs, Declarations, Leases, GoalFolder, Cadence, Scheduler, Preferences, Retained, Offers,
-	Notes, formerNotes[0], formerNotes[1], formerNotes[2], Ledgers, Requests, Automations,
+	Notes, formerNotes[0], formerNotes[1], formerNotes[2], Ledgers, Monitors, Automations,
 
 	// A restore rebuilds the next four from the backup's portable archive and registry entry.
 	{Name: "stores and selectors", pattern: "authority"},
@@ -106,6 +106,7 @@ var files = []File{
 	{Name: "the machine's registry", pattern: "registry.global.json"},
 	{Name: "the project's registry", Base: Project, pattern: ".loopx/registry.json", Commands: true},
 
+	{Name: "requests between agents", pattern: ".local/manager-context", Named: true, Shared: true},
 	{Name: "private settings", Base: Project, pattern: ".loopx/config", Commands: true, Named: true},
 	{Name: "inbox", Base: Project, pattern: ".loopx/inbox", Commands: true, Named: true},
 	{Name: "chat bindings", Base: Project, pattern: ".loopx/goal-channel*.json", Commands: true, Named: true},
@@ -117,6 +118,7 @@ var files = []File{
 	{Name: "shadow copies", pattern: "authority-shadow"},
 	{Name: "archived Goals", pattern: "archived-goals"},
 	{Name: "LoopX's backups", pattern: "backups"},
+	{Name: "saved answers to agents", pattern: "context-delivery"},
 	{Name: "caches", pattern: "*-cache"},
 	{Name: "recall receipts", Base: Project, pattern: ".local/loopx/*/{id}", Named: true},
 }
@@ -125,7 +127,9 @@ var files = []File{
 func Files() []File { return slices.Clone(files) }
 
 // Copied returns the folders that backups include unchanged. None of them contains another.
-func Copied() []File { return append([]File{GoalFolder, Scheduler, Notes, Ledgers}, formerNotes...) }
+func Copied() []File {
+	return append([]File{GoalFolder, Scheduler, Monitors, Notes, Ledgers}, formerNotes...)
+}
 
 // Classify finds the part of Goal id that a path belongs to. The path has slashes and is relative to base.
 func Classify(id string, base Base, path string) (part File, known bool) {

@@ -90,6 +90,15 @@ func TestWithPolicyReplacesOnlyThePolicy(t *testing.T) {
 	}
 }
 
+// A joined host has its own goal_lifetimes, which the serving host's lifetime would contradict.
+func TestEachHostKeepsItsOwnProvenance(t *testing.T) {
+	const local = `{"id": "g", "provenance": {"lifetime": 0}}`
+	other := object(t, `{"id": "g", "lifetime": 2, "provenance": {"lifetime": 2}}`)
+	if got := WithPolicy(object(t, local), other).JSON(); string(got) != local {
+		t.Errorf("got %s", got)
+	}
+}
+
 func TestTravellingDropsWhatStays(t *testing.T) {
 	kept, external := Travelling(object(t, `{"id": "g", "event_log": "/x", "synced_at": "t", "next_probe": "x", "later": 1}`))
 	if got := string(kept.JSON()); got != `{"id": "g", "next_probe": "x", "later": 1}` || !slices.Equal(external, []string{"event_log"}) {

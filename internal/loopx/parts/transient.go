@@ -9,10 +9,11 @@ import (
 const MaxLock = 4096
 
 var (
-	// temporaryName matches LoopX's marker locks (effect_runtime_io.ts), and the temporary files of atomic writes
-	// by LoopX and by this program.
-	temporaryName = regexp.MustCompile(`\.ts-effect\.lock(\.(claim|released)\.[0-9a-f-]+)?$|(\.tmp-\d+-[0-9a-f-]{36}|\.\d+\.[0-9a-f-]{32,36}\.tmp)$`)
-	lockName      = regexp.MustCompile(`\.lock(\.holder(\.json)?)?$`)
+	// temporaryName matches LoopX's marker locks with their notices (effect_runtime_io.ts), and the temporary files
+	// of atomic writes by LoopX and by this program.
+	temporaryName = regexp.MustCompile(`\.ts-effect\.lock(\.(claim|released|abandoned)\.[0-9a-f-]+)?$|` +
+		`(\.tmp-\d+-[0-9a-f-]{36}|\.\d+\.[0-9a-f-]{32,36}\.tmp)$`)
+	lockName = regexp.MustCompile(`\.lock(\.holder(\.json)?)?$`)
 )
 
 // Transient reports whether a file is one of LoopX's locks or temporary files, which belong to no part.

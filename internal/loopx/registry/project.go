@@ -89,8 +89,10 @@ func (r *Registry) PutProjectRecord(goal string, p ProjectRecord) {
 
 // UnknownKeys lists the top-level keys that this package does not know.
 func (r Registry) UnknownKeys() (keys []string) {
+	known := []string{"schema_version", "registry_role", "updated_at", "common_runtime_root", "goals",
+		projectsKey, bindingsKey, stopsKey, removalsKey, lifetimesKey}
 	for _, field := range r.fields {
-		if !slices.Contains([]string{"schema_version", "registry_role", "updated_at", "common_runtime_root", "goals", projectsKey, bindingsKey}, field.Key) {
+		if !slices.Contains(known, field.Key) {
 			keys = append(keys, field.Key)
 		}
 	}

@@ -107,7 +107,13 @@ func openFile(ctx context.Context, path string) (*File, error) {
 // Carries reports whether the backup's format version includes a part. If it does, a file that the backup lacks
 // did not exist when it was written.
 func (f *File) Carries(part parts.File) bool {
-	return f.manifest.own.SchemaVersion != schemaV1 || part == parts.GoalFolder
+	switch f.manifest.own.SchemaVersion {
+	case schemaV1:
+		return part == parts.GoalFolder
+	case schemaV2, schemaV3:
+		return part != parts.Monitors
+	}
+	return true
 }
 
 // reopen opens the backup for another pass. The backup must not be a folder.

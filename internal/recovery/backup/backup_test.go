@@ -139,6 +139,7 @@ func badFiles(t testing.TB) map[string]badFile {
 	flipped := slices.Clone(backuptest.State)
 	flipped[len(flipped)-6] ^= 1
 	const invalid = "backup_invalid"
+	const newer = `"loopx_migrate":{"schema_version":"loopx_migrate_backup_v9"}`
 	return map[string]badFile{
 		"empty":                {nil, invalid, "neither"},
 		"text":                 {[]byte("hello\n"), invalid, "neither"},
@@ -165,7 +166,7 @@ func badFiles(t testing.TB) map[string]badFile {
 		"linked store":         {raw.Without(".sqlite").With(link("runtime-root/authority/sqlite-v0/authority-"+authority.GoalHash("shop")+".sqlite", "/etc/passwd")).Pack(t), invalid, "link"},
 		"registry not JSON":    {all.Replace("registry.", `"goals"`, `goals`).Pack(t), invalid, "registry.json\" cannot be read"},
 		"below a file":         {with(file("runtime-root/goals/shop/rollout-event-log.jsonl/x", "x")), invalid, "below a file"},
-		"newer format":         {all.Replace("manifest.json", `"ok":true`, `"loopx_migrate":{"schema_version":"loopx_migrate_backup_v4"}`).Pack(t), "format_newer", "v4"},
+		"newer format":         {all.Replace("manifest.json", `"ok":true`, newer).Pack(t), "format_newer", "v9"},
 		"other goal":           {backuptest.Import, "backup_lacks_goal", "shop"},
 		"postgresql":           {raw.Replace("provider-", `"sqlite"`, `"postgresql"`).Pack(t), "backup_lacks_history", "export --to backup:"},
 		"no store":             {raw.Without(".sqlite").Pack(t), "backup_lacks_history", "no store"},
@@ -173,6 +174,7 @@ func badFiles(t testing.TB) map[string]badFile {
 }
 
 func TestBadFilesAreRefused(t *testing.T) {
+	const newer = `"loopx_migrate":{"schema_version":"loopx_migrate_backup_v9"}`
 	t.Parallel()
 	for name, bad := range badFiles(t) {
 		_, files, err := extract(t, bad.content, "shop")

@@ -20,10 +20,14 @@ type Goal struct {
 	// Entry is the Goal's registry entry. It is nil for a portable archive and for a Goal that was in no registry.
 	Entry                    registry.Object
 	ProjectRecord            registry.ProjectRecord
+	Counters                 registry.Counters
 	Project, Root, StateFile string
 	// Home is the home folder of the user who made the backup, or "" if the file does not show it.
 	Home string
 }
+
+// maxRemovedAgents bounds the counters that a restore copies into its record and the project's registry.
+const maxRemovedAgents = 100_000
 
 // registryPatterns match the members that can be registries. A project's registry comes before the machine's,
 // whose entries are abridged.
@@ -85,6 +89,9 @@ func (f *File) Goal(id string) (g Goal, err error) {
 	g.ProjectRecord = r.ProjectRecord(id, g.Entry.Text("project_id"))
 	if len(g.Entry.JSON())+len(g.ProjectRecord.Project)+len(registry.List(g.ProjectRecord.Bindings)) > system.MaxMarker {
 		return g, invalidBackupError("the Goal's registry entry exceeds %s", system.MiB(system.MaxMarker))
+	}
+	if g.Counters = r.Counters(id); len(g.Counters.Removals) > maxRemovedAgents {
+		return g, invalidBackupError("its registry lists over %d removed agents of the Goal", maxRemovedAgents)
 	}
 	if isNameTooLong(g.Entry.Text("repo")) || isNameTooLong(g.Entry.Text("state_file")) {
 		return g, invalidBackupError("a path in the Goal's registry entry is too long")

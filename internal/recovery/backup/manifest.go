@@ -30,9 +30,14 @@ const (
 // ownFormat versions what this program adds to LoopX's layout, so that no reader silently drops a part.
 // Version 1 has only the history, the state file, the registry entry and goals/ID. Version 2 lacks
 // the kind of store, execute bits, the project's record and offered commands.
-var ownFormat = versioned.Format{Schema: "loopx_migrate_backup_v3", Older: []string{schemaV1, "loopx_migrate_backup_v2"}}
+// Version 3 lacks the monitors and the registry's counters.
+var ownFormat = versioned.Format{Schema: "loopx_migrate_backup_v4", Older: []string{schemaV1, schemaV2, schemaV3}}
 
-const schemaV1 = "loopx_migrate_backup_v1"
+const (
+	schemaV1 = "loopx_migrate_backup_v1"
+	schemaV2 = "loopx_migrate_backup_v2"
+	schemaV3 = "loopx_migrate_backup_v3"
+)
 
 // tarManifest is the part of LoopX's manifest.json that a restore reads and Write writes.
 type tarManifest struct {

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"encoding/json"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -14,7 +13,6 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/parts"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
@@ -85,10 +83,6 @@ func (inv *Inventory) noteOmittedHostFiles() {
 		where := part.In(s.Place.Root(), s.Project, id)
 		switch {
 		case !part.Named, part == parts.Automations && s.CodexHome == "", part.Base == parts.Project && s.Project == "":
-		case part == parts.Requests:
-			if open := countOpenRequests(where, id); open > 0 {
-				inv.omitted.add("%s between this Goal's agents, in %s, will stay on their machine", screen.Count(open, "open request"), quotePath(where))
-			}
 		case part == parts.Automations:
 			for _, file := range filesOfGoal(part, id, filepath.Join(s.CodexHome, filepath.Base(where))) {
 				inv.omitted.addHostOnlyFile(part, filepath.Dir(file))
@@ -199,26 +193,6 @@ func filesOfGoal(part parts.File, id, top string) (found []string) {
 		return nil
 	})
 	return found
-}
-
-// countOpenRequests counts the requests to a Goal's agents that have no conclusion (LoopX's collaboration/inbox.py).
-func countOpenRequests(dir, id string) (open int) {
-	inbox := os.DirFS(dir)
-	entries, _ := fs.Glob(inbox, "entries/*/*.json")
-	for _, name := range entries {
-		var request struct {
-			GoalID string `json:"goal_id"`
-		}
-		text := system.ReadBeginning(filepath.Join(dir, name), system.MaxMarker)
-		if json.Unmarshal(text, &request) != nil || request.GoalID != id {
-			continue
-		}
-		replies, _ := fs.ReadDir(inbox, "replies/"+strings.TrimSuffix(path.Base(name), ".json"))
-		if !slices.ContainsFunc(replies, func(reply fs.DirEntry) bool { return strings.HasPrefix(reply.Name(), "conclusion") }) {
-			open++
-		}
-	}
-	return open
 }
 
 // noteOmittedHostFiles adds an omission for each part of the Goal in one of LoopX's own backups that a restore never

@@ -28,7 +28,7 @@ type Source struct {
 	Place              authority.Place
 	Project, StateFile string
 	Entry              json.RawMessage
-	// Registry is the registry that has the entry. The Goal's project record comes from it.
+	// Registry is the registry that has the entry. The Goal's project record and counters come from it.
 	Registry registry.Registry
 	// Store is the Goal's store. Only its kind and tenant are written.
 	Store manifest.Binding
@@ -73,6 +73,7 @@ func Write(ctx context.Context, out io.Writer, inv *Inventory) error {
 	r.SetRoot(s.Place.Root())
 	r.Put(s.Entry)
 	r.PutProjectRecord(id, s.Registry.ProjectRecord(id, r.Entry(id).Text("project_id")))
+	r.PutCounters(id, s.Registry.Counters(id))
 	// Newest reads only this member, so it must stay first.
 	if err := w.addText(registryMember(id), r.Text(), s.At); err != nil {
 		return err

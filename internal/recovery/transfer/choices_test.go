@@ -233,7 +233,8 @@ func TestEarlierBackupsSayNothingOfWhatTheyCannotCarry(t *testing.T) {
 	write(t, laptop.note("check.sh"), "one\n")
 	write(t, laptop.note("notes.md"), "Version 1 has no notes.\n")
 	require.NoError(t, os.Chmod(laptop.note("check.sh"), 0o700))
-	laptop.restoreTaking(saveBackup(t, all.Replace("manifest.json", "loopx_migrate_backup_v3", "loopx_migrate_backup_v1").Replace("manifest.json", `"execute_bits"`, `"unknown"`).Pack(t)))
+	all = all.Replace("manifest.json", "loopx_migrate_backup_v4", "loopx_migrate_backup_v1")
+	laptop.restoreTaking(saveBackup(t, all.Replace("manifest.json", `"execute_bits"`, `"unknown"`).Pack(t)))
 	info, err := os.Stat(laptop.note("check.sh"))
 	if require.NoError(t, err); info.Size() != 8 || info.Mode()&0o100 == 0 && runtime.GOOS != "windows" || !pathname.Exists(laptop.note("notes.md")) {
 		t.Errorf("the script has %d bytes and the mode %s, or the notes are gone", info.Size(), info.Mode())

@@ -54,6 +54,7 @@ func TestExportCarriesOrNames(t *testing.T) {
 	carried := map[string]string{"runtime/" + own: ownText}
 	for _, path := range []string{"runtime/goals/shop/poetry.lock", "runtime/goals/shop/draft.tmp", "runtime/goals/shop/.DS_Store",
 		"runtime/goals/shop-" + authority.GoalHash16("shop") + "/scheduler-state/a.json",
+		"runtime/steward-monitors/shop/scopes/prices.json",
 		"project/.loopx/goals/shop/notes.md", "project/.codex/goals/shop/old.md", "project/.loopx/domain-state/shop/ledger.jsonl"} {
 		carried[path] = path
 	}
@@ -74,8 +75,13 @@ func TestExportCarriesOrNames(t *testing.T) {
 		"runtime/.local/manager-context/entries/b/3.json": `{"goal_id": "other"}`, "runtime/.local/manager-context/replies/2/conclusion.json": "{}"} {
 		write(t, filepath.Join(m.dir, path), text)
 	}
+	for _, unnamed := range []string{"steward-monitors/other/scopes/prices.json", "context-delivery/shop.json",
+		"goals/shop/log.ts-effect.lock.abandoned." + authority.GoalHash("token")} {
+		write(t, filepath.Join(m.place.Root(), unnamed), "secret")
+	}
 	write(t, filepath.Join(codex, "automations", "nightly", "automation.toml"), `prompt = "loopx quota should-run --goal-id shop"`)
-	named := []string{"deeper than a backup allows", "ben remembered", "1 open request", "nightly", "private settings", "chat bindings"}
+	named := []string{"deeper than a backup allows", "ben remembered", "manager-context (requests between agents)",
+		"nightly", "private settings", "chat bindings"}
 	if runs, disk := filepath.Join(m.place.Root(), "goals", "shop", "runs"), filepath.Join(m.dir, "disk"); runtime.GOOS != "windows" {
 		require.NoError(t, os.Rename(runs, disk))
 		require.NoError(t, os.Symlink(disk, runs))

@@ -59,7 +59,9 @@ func runInstallation(ctx context.Context, f *cutover.Flow, open *record.Record) 
 			return in.undoAfterError(ctx, err)
 		}
 	}
-	if err := runInOrder(ctx, in.installProjectRecord, in.installOfferedValidations, in.quarantineServerRows, in.removeServiceToken, in.closeManifest); err != nil {
+	err = runInOrder(ctx, in.installCounters, in.installProjectRecord, in.installOfferedValidations,
+		in.quarantineServerRows, in.removeServiceToken, in.closeManifest)
+	if err != nil {
 		return cutover.Result{}, unfinishedError(open, err)
 	}
 	result, err := in.finishRestore(ctx)

@@ -119,7 +119,7 @@ func (x *restore) installNonStoreParts(ctx context.Context, op cutover.Operation
 		steps = append(steps, x.stageStateFile, in.installStateFile)
 	}
 	if x.entry != nil { // register last, so that LoopX finds the Goal complete
-		steps = append(steps, in.installRegistryEntry)
+		steps = append(steps, in.installCounters, in.installRegistryEntry)
 	}
 	steps = append(steps, in.installProjectRecord)
 	err := withInstallLocks(ctx, x.f, x.stateFile, func() error {

@@ -81,6 +81,7 @@ type restore struct {
 	removes               map[string]bool
 	instructions          []record.Instruction
 	projectRecord, offers string
+	counters              *registry.Counters
 	// unchosen holds the versions that were not chosen, by their paths in the quarantine. It excludes the files of
 	// the Goal's folders.
 	unchosen map[string][]byte
@@ -299,7 +300,8 @@ func (x *restore) chooseHistory(ctx context.Context) (err error) {
 
 // choosePartVersions chooses a version of every part except the history.
 func (x *restore) choosePartVersions(ctx context.Context) error {
-	steps := []func(context.Context) error{x.prepareFiles, x.chooseRegistryEntry, x.chooseProjectRecord, x.chooseOfferedValidations, x.chooseFiles, x.chooseInstructions}
+	steps := []func(context.Context) error{x.prepareFiles, x.chooseRegistryEntry, x.chooseProjectRecord,
+		x.chooseOfferedValidations, x.chooseFiles, x.chooseInstructions, x.chooseCounters}
 	if !x.importIsHeld() {
 		steps = slices.Insert(steps, 4, x.chooseStateFile)
 	} else {
@@ -406,7 +408,7 @@ func (x *restore) intentRecord(op cutover.Operation, store manifest.Binding) rec
 	r := newIntentRecord(x.f, op, x.id, x.plan.Accepted)
 	r.File, r.SHA256, r.Store, r.Replaces = x.file.Path, x.file.SHA256, store, x.plan.Limits["replaces"]
 	r.Registry, r.Entry, r.Project, r.StateFile = x.f.Registration.Path, string(x.finalEntry().JSON()), x.f.Registration.Project, x.stateFile
-	r.FileID = x.fileID()
+	r.FileID, r.Counters = x.fileID(), x.counters
 	r.Overwrites, r.Instructions, r.Before = x.overwrites, x.instructions, x.stateBeforeRestore()
 	r.Removes, r.OtherVersions, r.ProjectRecord, r.Offers = slices.Sorted(maps.Keys(x.removes)), x.takeValuesToReverseChoices(), x.projectRecord, x.offers
 	return r

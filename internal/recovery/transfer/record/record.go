@@ -14,6 +14,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
 	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/records/versioned"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
@@ -22,15 +23,20 @@ import (
 
 const openName = "transfer.json"
 
-// A record is written in the oldest version that can hold all its fields. An open restore uses at least version 3, since
+// A record is written in the oldest version that can hold all its fields. An open restore uses the newest, since
 // an earlier release would finish it without some of the Goal's parts.
 const (
 	schemaV1 = "loopx_migrate_transfer_v1"
 	schemaV2 = "loopx_migrate_transfer_v2"
 	schemaV3 = "loopx_migrate_transfer_v3"
+	schemaV4 = "loopx_migrate_transfer_v4"
 )
 
-var format = versioned.Format{Schema: "loopx_migrate_transfer_v4", Older: []string{schemaV1, schemaV2, schemaV3}, Encoding: versioned.Sealed}
+var format = versioned.Format{
+	Schema:   "loopx_migrate_transfer_v5",
+	Older:    []string{schemaV1, schemaV2, schemaV3, schemaV4},
+	Encoding: versioned.Sealed,
+}
 
 // The states of an open record. Each is saved before the changes that lead to the next state.
 const (
@@ -94,6 +100,8 @@ type Record struct {
 	// ProjectRecord and Offers are JSON, or empty if the restore does not write them.
 	ProjectRecord string `json:"project_record,omitempty"`
 	Offers        string `json:"offers,omitempty"`
+	// Counters are those that a restore writes into the project's registry, or nil.
+	Counters *registry.Counters `json:"counters,omitempty"`
 	// Instructions are the remembered instructions that a restore commits.
 	Instructions []Instruction `json:"instructions,omitempty"`
 	// Before is the host's earlier state, from which a restore can be undone.
@@ -224,17 +232,18 @@ func readRecord(path string) (*Record, error) {
 }
 
 func (r Record) write(path, state string) error {
-	r.SchemaVersion, r.State = schemaV3, state
+	r.SchemaVersion, r.State = format.Schema, state
 	if state != Restoring {
 		r.Overwrites, r.Removes, r.OtherVersions, r.Instructions, r.Before = nil, nil, nil, nil, nil
-		r.ProjectRecord, r.Offers = "", ""
-		r.SchemaVersion = schemaV2
-		if r.FileID == "" {
+		r.ProjectRecord, r.Offers, r.Counters = "", "", nil
+		switch {
+		case r.GivenUp != nil:
+			r.SchemaVersion = schemaV4
+		case r.FileID != "":
+			r.SchemaVersion = schemaV2
+		default:
 			r.SchemaVersion = schemaV1
 		}
-	}
-	if r.GivenUp != nil {
-		r.SchemaVersion = format.Schema
 	}
 	return format.Write(path, r)
 }
