@@ -26,6 +26,12 @@ func init() {
 			"Mount its disk. Accept only if it is gone for good.").acceptedPerRecord().
 			acceptIf("that disk is gone for good").
 			curedBy("mount the disk that has the runtime root"),
+		acceptableHold("registry_would_be_refused",
+			"The restored entry has a pause value of earlier releases. LoopX 2.4 then refuses every Goal of that registry.",
+			"Accept it, and run `loopx authority-archive upgrade --all-known --execute` in the project right after the restore.").
+			dependsOnHostOrRelease().
+			acceptIf("the other Goals can wait until you have run `loopx authority-archive upgrade --all-known --execute`").
+			curedBy("change to the folder of a project that has no other Goal"),
 		acceptableHold("commands_in_backup", "The backup has commands that LoopX or an agent would run on this machine.",
 			"Read them in the preview. Accept them only if you trust whoever made the file.").dependsOnHostOrRelease().
 			acceptIf("you have read the commands and trust whoever made the backup"),

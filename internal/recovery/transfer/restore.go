@@ -242,7 +242,7 @@ func (x *restore) makePlan(ctx context.Context) (err error) {
 	if err := x.choices.checkAllKnown(); err != nil {
 		return err
 	}
-	if err := runInOrder(ctx, x.refuseIfNothingToRestore, x.listCommands); err != nil {
+	if err := runInOrder(ctx, x.refuseIfNothingToRestore, x.listCommands, x.holdIfEntryStopsOtherGoals); err != nil {
 		return err
 	}
 	asked := x.r.Accept
