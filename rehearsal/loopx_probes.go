@@ -100,6 +100,7 @@ func (r *run) sendProbes(ctx context.Context, prober *commandcheck.Prober, v *ve
 		v.Requests.Refused += result.Refused
 		v.Requests.Repeated += result.Repeated
 		v.addFindings(result.Outcomes)
+		v.noteChangedPolicies(result.Outcomes)
 		for _, o := range result.Outcomes {
 			if o.Unchecked != "" {
 				why := r.shareableMessage(o.Unchecked, "LoopX refused it")

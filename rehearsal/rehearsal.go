@@ -426,6 +426,7 @@ func (r *run) finish(ctx context.Context) error {
 	if r.LoopX == nil {
 		r.addUnchecked(uncheckedLoopX)
 	}
+	r.noteNewestTestedRelease()
 	r.reportIgnoredHolds()
 	r.describeOperations()
 	if r.report.First = failures.First(r.report.Verdicts); r.report.First != nil {

@@ -60,6 +60,9 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	for _, change := range listChanges(r) {
 		add(failures.ChangeLabel(r.Plan.SourceKind), change)
 	}
+	for _, policy := range failures.ListChangedPolicies(r) {
+		add("Policy", policy)
+	}
 	for _, arm := range r.Arms {
 		add(wording.Store(arm.Kind), armSummary(r, arm))
 	}

@@ -86,6 +86,9 @@ func buildRehearsalSection(r *evidence.Rehearsal) (part, error) {
 	if probes := failures.SummarizeProbes(r); probes != "" {
 		p.Summary += " " + probes + "."
 	}
+	for _, policy := range failures.ListChangedPolicies(r) {
+		p.Summary += " A policy has changed: " + policy + "."
+	}
 	p.About = fmt.Sprintf("%s, %s UTC, planned at cursor %s", r.RehearsalID, formatTime(r.StartedAt), r.Plan.Cursor)
 	d := &rehearsalDetails{Rehearsal: r, Checks: slices.Clone(r.Verdicts), Plantings: buildPlantedDifferencesTable(r)}
 	slices.SortStableFunc(d.Checks, func(a, b evidence.CheckVerdict) int { return cmp.Compare(verdictSortOrder(a), verdictSortOrder(b)) })

@@ -14,3 +14,6 @@ func QuoteRehearse(target string) string {
 
 // AdviceDiffers is the code of a change in what LoopX advises. A fleet has it for every change that a rehearsal names.
 const AdviceDiffers = "advice_differs"
+
+// PolicyChanged is the code of the difference with which a strict rehearsal fails if a later LoopX has another policy.
+const PolicyChanged = "policy_changed"

@@ -94,23 +94,11 @@ func (r *runner) archiveRole(ctx context.Context, name, role string) error {
 		return nil
 	}
 	limit := strconv.Itoa(finished - len(selected))
-	hasOtherOrder := false
 	_, err := r.run(ctx, command{
-		name: name,
-		args: []string{"todo", "archive-completed", "--role", role, "--max-active-done", limit, "--execute"},
-		effect: func(seen observation) effect {
-			taken := slices.DeleteFunc(slices.Clone(movable), func(id string) bool { return !isArchived(seen.after, id) })
-			hasOtherOrder = r.Release.IsAfterNewest() && len(taken) == len(selected) && !slices.Equal(taken, selected)
-			if hasOtherOrder {
-				return r.archiveEffect(seen, taken)
-			}
-			return r.archiveEffect(seen, selected)
-		},
+		name:   name,
+		args:   []string{"todo", "archive-completed", "--role", role, "--max-active-done", limit, "--execute"},
+		effect: func(seen observation) effect { return r.archiveEffect(seen, selected) },
 	})
-	if err == nil && hasOtherOrder {
-		const why = "it archived the right number of finished Todos, but not the first by index, time and id"
-		r.outcomes[len(r.outcomes)-1].Unchecked = why
-	}
 	return err
 }
 

@@ -48,12 +48,16 @@ type Outcome struct {
 	Differences []parity.Difference
 	// Notes name the changes that were not judged.
 	Notes []string
+	// ChangedPolicy says which policy a release after loopx.Newest has changed; "" if none.
+	ChangedPolicy string
 
 	// stoppedBy is the refusal of this command, or of an earlier one that it needs.
 	stoppedBy check.Step
 	// form names the way in which a probe is wrong or repeated.
-	form  string
-	reply loopx.Reply
+	form string
+	// isGranted says that LoopX's policy allows the probe, which is then no wrong request.
+	isGranted bool
+	reply     loopx.Reply
 }
 
 // runner runs commands on a copy, and keeps its newest head.

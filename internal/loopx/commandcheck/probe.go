@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 )
@@ -18,7 +19,7 @@ type Depth int
 const (
 	// Basic sends the acceptance checks of LoopX's RFC.
 	Basic Depth = iota
-	// All sends every form.
+	// All sends every form, and takes a changed policy for a difference.
 	All
 )
 
@@ -38,8 +39,8 @@ type ProbeCheck struct {
 // ListChecks returns the checks of a depth. The last one leaves the copy without its store.
 func (p *Prober) ListChecks(depth Depth) (checks []ProbeCheck) {
 	for _, c := range p.listProbedCommands() {
-		if forms := p.selectForms(c, depth); len(forms) > 0 {
-			run := func(ctx context.Context) (ProbeResult, error) { return p.probeCommand(ctx, c, forms) }
+		if len(p.selectForms(c, depth)) > 0 {
+			run := func(ctx context.Context) (ProbeResult, error) { return p.probeCommand(ctx, c, depth) }
 			checks = append(checks, ProbeCheck{c.name, run})
 		}
 	}
@@ -65,12 +66,12 @@ func (p *Prober) selectForms(c probedCommand, depth Depth) []form {
 	if depth == All {
 		forms = append(forms, c.further...)
 	}
-	return slices.DeleteFunc(forms, func(f form) bool { return !p.Release.IsBetween(f.since, f.until) })
+	return slices.DeleteFunc(forms, func(f form) bool { return !f.holdsFor(p.Release) && !f.mayChangeIn(p.Release) })
 }
 
 // probeCommand runs a command on a valid sample, and then sends its forms. These are left out if the valid request
 // fails, because a flag that LoopX does not know would make each of them fail too.
-func (p *Prober) probeCommand(ctx context.Context, c probedCommand, forms []form) (ProbeResult, error) {
+func (p *Prober) probeCommand(ctx context.Context, c probedCommand, depth Depth) (ProbeResult, error) {
 	valid := p.newRequest(c)
 	if err := p.replaceHead(ctx, valid.head); err != nil {
 		return ProbeResult{}, err
@@ -81,12 +82,12 @@ func (p *Prober) probeCommand(ctx context.Context, c probedCommand, forms []form
 		return result, err
 	}
 	afterFirst := p.now.Spell()
-	for _, f := range forms {
+	for _, f := range p.selectForms(c, depth) {
 		q := valid.repeatOn(head.Of(afterFirst))
 		if !f.isRepeat {
 			q = p.newRequest(c)
 		}
-		o, err := p.sendForm(ctx, q, f, first)
+		o, err := p.sendForm(ctx, q, f, first, depth)
 		if err != nil {
 			return result, err
 		}
@@ -100,7 +101,7 @@ func (o Outcome) hasPassed() bool { return o.Unchecked == "" && len(o.Difference
 func (r *ProbeResult) addProbe(o Outcome) {
 	r.Outcomes = append(r.Outcomes, o)
 	switch {
-	case !o.hasPassed():
+	case !o.hasPassed(), o.isGranted, o.ChangedPolicy != "":
 	case o.Code != "":
 		r.Refused++
 	default:
@@ -132,7 +133,7 @@ func (p *Prober) newSample() *request {
 }
 
 // sendForm sends a request in a wrong or repeated form. first is the outcome of the valid one.
-func (p *Prober) sendForm(ctx context.Context, q *request, f form, first Outcome) (Outcome, error) {
+func (p *Prober) sendForm(ctx context.Context, q *request, f form, first Outcome, depth Depth) (Outcome, error) {
 	q.apply(f.edits...)
 	if err := p.replaceHead(ctx, q.head); err != nil {
 		return Outcome{}, err
@@ -142,16 +143,39 @@ func (p *Prober) sendForm(ctx context.Context, q *request, f form, first Outcome
 		return o, err
 	}
 	o.form = f.name
+	var want effect
 	switch {
 	case o.Code == loopx.NotUsable:
 		o.Unchecked = o.Command + ", sent " + f.name + ", answers " + o.Refusal
+	case f.mayChangeIn(p.Release):
+		if o.isGranted = o.Code == ""; o.isGranted {
+			want = q.effect(seen)
+			want.leases[q.todoID()]["write_scopes"] = anyValue{} // the form has replaced those of the valid request
+		}
+		o.comparePolicy(q.todoID(), f, f.holdsFor(p.Release), depth)
 	case f.want == refusal && o.Code == "":
 		o.addDifference(q.todoID(), "answer", "a refusal", "success")
 	case f.want == firstAnswer && summarizeAnswer(o.reply) != summarizeAnswer(first.reply):
 		o.addDifference(q.todoID(), "answer", summarizeAnswer(first.reply), summarizeAnswer(o.reply))
 	}
-	judge(&o, seen, effect{})
+	judge(&o, seen, want)
 	return o, nil
+}
+
+// comparePolicy names the policy of a form if LoopX has answered otherwise than the table of releases expects.
+func (o *Outcome) comparePolicy(id string, f form, isRefusalExpected bool, depth Depth) {
+	if isRefusalExpected != o.isGranted {
+		return
+	}
+	verb, want, got := "grants", "a refusal", "success"
+	if !o.isGranted {
+		verb, want, got = "refuses", got, want
+	}
+	o.ChangedPolicy = fmt.Sprintf("unlike LoopX %s, this release %s %s", loopx.Newest, verb, f.policy)
+	if depth == All {
+		o.addDifference(id, "answer", want, got)
+		o.Differences[len(o.Differences)-1].Code = reason.PolicyChanged
+	}
 }
 
 // summarizeAnswer returns what an agent takes from an answer for its next command.

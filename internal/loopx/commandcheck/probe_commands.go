@@ -33,7 +33,8 @@ func (p *Prober) claimWithLease(id string, scopes []string) command {
 		effect: func(seen observation) effect {
 			lease := merge(anyActiveLease(id), fields{"idempotency_key": acquiredKey, "write_scopes": scopes})
 			hasScopes := len(canonical.Texts(seen.after.Leases.Of(id)["write_scopes"])) > 0
-			if !hasScopes && !p.Release.IsBetween("", loopx.ScopesConflictUntil) {
+			mayLackScopes := p.Release.IsBetween(loopx.ScopesConflictUntil, "") || p.Release.IsAfterNewest()
+			if !hasScopes && mayLackScopes { // they serve only the policy on overlaps, which has its own forms
 				lease["write_scopes"] = anyValue{}
 			}
 			return effect{

@@ -18,6 +18,9 @@ type form struct {
 	isRepeat bool
 	// since is the first release that is known to have the rule, and until the first that has given it up.
 	since, until loopx.Release
+	// policy names what the form asks for, if LoopX may choose to grant or to refuse that. Any other form tests a
+	// safeguard, which no release may give up.
+	policy string
 }
 
 type wantedAnswer int
@@ -42,6 +45,14 @@ func (f form) from(release loopx.Release) form {
 func (f form) before(release loopx.Release) form {
 	f.until = release
 	return f
+}
+
+// holdsFor reports whether a release is known, or assumed, to have the form's rule.
+func (f form) holdsFor(release loopx.Release) bool { return release.IsBetween(f.since, f.until) }
+
+// mayChangeIn reports whether the form tests a policy, which an untested release may have ended or brought back.
+func (f form) mayChangeIn(release loopx.Release) bool {
+	return f.policy != "" && release.IsAfterNewest()
 }
 
 // asRepeat sends the form after the valid request. A receipt must not grant what the head no longer does.
@@ -121,5 +132,7 @@ func overlapping(asked, held string) form {
 }
 
 func onHeldScope(name string, edits ...edit) form {
-	return wrong(name, edits...).before(loopx.ScopesConflictUntil)
+	f := wrong(name, edits...).before(loopx.ScopesConflictUntil)
+	f.policy = "leases with overlapping write scopes"
+	return f
 }

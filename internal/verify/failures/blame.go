@@ -26,6 +26,9 @@ func (f finding) blame(source authority.Kind) blame {
 	switch {
 	case f.hasKnownCause():
 		return f.cause
+	case f.isChangedPolicy():
+		return blame{"nothing, if LoopX has changed this policy on purpose",
+			"upgrade loopx-migrate, or accept the change with a rehearsal that is not strict"}
 	case f.check.Check == "loopx_hook" && f.Field == ReleaseField:
 		return blame{"LoopX: this release is too old for PostgreSQL",
 			"install LoopX 2, or rehearse without the postgresql arm"}
@@ -35,7 +38,7 @@ func (f finding) blame(source authority.Kind) blame {
 	case f.check.By == "gateway":
 		return blame{"the gateway of loopx-migrate", reportIt}
 	case f.inStoreCode():
-		return blame{"LoopX: its store code breaks the store contract", changeLoopX}
+		return f.blameLoopX("its store code breaks the store contract")
 	case f.failsOnlyIfStrict() && f.Arm == "":
 		return blame{"LoopX: it answers differently from Markdown and from a store, but no data differs",
 			"correct this LoopX, or accept the change with a rehearsal that is not strict"}
@@ -46,11 +49,11 @@ func (f finding) blame(source authority.Kind) blame {
 		return blame{"not known: LoopX answers differently after the move",
 			"do not migrate yet: check whether a hold that `cutover` previews explains the difference"}
 	case f.check.Check == CheckRefusals:
-		return blame{"LoopX: it handles this request wrongly", changeLoopX}
+		return f.blameLoopX("it handles this request wrongly")
 	case f.command() != "":
-		return blame{"LoopX: this command has the wrong effect", changeLoopX}
+		return f.blameLoopX("this command has the wrong effect")
 	case f.check.By == "loopx":
-		return blame{"LoopX: one of its commands gave a wrong answer", changeLoopX}
+		return f.blameLoopX("one of its commands gave a wrong answer")
 	case f.Arm == "legacy":
 		return blame{"loopx-migrate: its Markdown files differ from all stores", reportIt}
 	case f.Arm != "":

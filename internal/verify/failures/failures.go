@@ -58,6 +58,9 @@ func (f finding) command() string {
 // rank is higher for a more informative difference. Checks of LoopX's store code rank highest, because they know
 // the correct answer and so can name the arm at fault.
 func (f finding) rank() (points int) {
+	if f.isChangedPolicy() { // it is no fault
+		return -4
+	}
 	if f.failsOnlyIfStrict() { // after every fault, and the agent's turn first
 		return slices.Index([]string{"todo_id", "should_run"}, lastPathSegment(f.Field)) - 2
 	}
@@ -156,6 +159,8 @@ func (f finding) sharesCauseWith(earlier finding) bool {
 	switch {
 	case f.hasKnownCause() || earlier.hasKnownCause():
 		return f.cause == earlier.cause
+	case f.isChangedPolicy() || earlier.isChangedPolicy():
+		return f.Code == earlier.Code
 	case f.inStoreCode() && f.Arm != "":
 		return sameArms || f.OperationID != "" && f.OperationID == earlier.OperationID && f.Field == earlier.Field // the stores share code
 	case f.Code == HealthImproves && earlier.Code == HealthImproves:
@@ -307,13 +312,7 @@ func OfSource(p evidence.Phase) bool { return p.Failed && p.Arm == "source" }
 // PostgreSQL adapter are listed apart, because agents do not use it.
 func KnownWeaknesses(r *evidence.Rehearsal) (affectAgents, inAdapter []string) {
 	for _, v := range r.Verdicts {
-		var met []string
-		for _, note := range v.Notes {
-			if weakness, is := strings.CutPrefix(note, KnownWeakness); is {
-				met = append(met, weakness)
-			}
-		}
-		switch list := strings.Join(met, "; "); {
+		switch list := strings.Join(findNotes(v, KnownWeakness), "; "); {
 		case list == "":
 		case slices.Contains(v.Arms, "postgresql"):
 			inAdapter = append(inAdapter, "agents do not use LoopX's own PostgreSQL adapter, which has known weaknesses: "+list)
