@@ -181,28 +181,14 @@ func TestASupersededHolderNeverWritesAgain(t *testing.T) {
 	})
 }
 
-// TestWriteScopesDoNotOverlap: two leases in force never cover one path; one that ended
-// is in nobody's way.
-func TestWriteScopesDoNotOverlap(t *testing.T) {
+// TestWriteScopesMayOverlap: as in LoopX from 2.4.1, only the Todo is exclusive.
+func TestWriteScopesMayOverlap(t *testing.T) {
 	everywhere(t, 3, func(r *rig) {
-		scoped := func(op string, todo int, scopes ...string) coordination.Envelope {
-			e := claimRequest(r.place.Goal, op, todo, todo, 0)
-			e.Command.Scopes = scopes
-			return e
+		for todo, scope := range []string{"docs/**", "docs/a", "docs/**"} {
+			e := claimRequest(r.place.Goal, fmt.Sprintf("op-%d", todo), todo, todo, 0)
+			e.Command.Scopes = []string{scope}
+			r.must(e)
 		}
-		r.must(scoped("op-0", 0, "docs/**", "src/a"))
-		r.without(func() {
-			for i, scopes := range [][]string{{"docs/x"}, {"lib", "src/a/deep"}, {"src"}, {"s*/a"}} {
-				got := r.do(scoped(fmt.Sprintf("op-1-%d", i), 1, scopes...))
-				refused(r, got, coordination.Rejected, coordination.ReasonScopeOverlap)
-				if len(got.Refusal.Offenders) != 1 || got.Refusal.Offenders[0] != todoID(0) {
-					r.Errorf("offenders %v", got.Refusal.Offenders)
-				}
-			}
-		})
-		r.must(scoped("op-2", 2, "src/b"))
-		r.clock.forward(2 * time.Minute)
-		r.must(scoped("op-1", 1, "docs/x"))
 	})
 }
 

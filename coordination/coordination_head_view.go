@@ -18,7 +18,7 @@ func (h *CoordinationHead) todo(id string) (Todo, bool) {
 	}
 	e := r.Eligibility
 	t := Todo{ID: id, Revision: r.Revision, Status: statusOpen, ClaimedBy: r.ClaimedBy, Watermark: r.LastLeaseEpoch,
-		Lease: h.lease(id), Repository: r.Repository, dependenciesMet: e.DependenciesSatisfied, gated: !e.GatesOpen}
+		Lease: h.Leases[id], dependenciesMet: e.DependenciesSatisfied, gated: !e.GatesOpen}
 	if r.Done {
 		t.Status = statusDone
 	}
@@ -31,18 +31,10 @@ func (h *CoordinationHead) todo(id string) (Todo, bool) {
 	return t, true
 }
 
-func (h *CoordinationHead) lease(id string) Lease {
-	l, standing := h.Leases[id]
-	if standing {
-		l.Repository = h.Todos[id].Repository
-	}
-	return l
-}
-
 func (h *CoordinationHead) unreleasedLeases() []Lease {
 	var all []Lease
-	for id := range h.Leases {
-		all = append(all, h.lease(id))
+	for _, lease := range h.Leases {
+		all = append(all, lease)
 	}
 	slices.SortFunc(all, func(a, b Lease) int { return canonical.CompareKeys(a.TodoID, b.TodoID) })
 	return all

@@ -142,8 +142,7 @@ func (d decision) checkEligible() *Refusal {
 	return nil
 }
 
-// leaseScopes returns the write scopes of a new lease. It refuses scopes that lack a required one, or
-// that overlap those of another active lease.
+// leaseScopes returns the write scopes of a new lease. It refuses scopes that lack a required one.
 func (d decision) leaseScopes() ([]string, *Refusal) {
 	scopes := d.cmd.Scopes
 	if scopes == nil {
@@ -153,15 +152,6 @@ func (d decision) leaseScopes() ([]string, *Refusal) {
 		if !slices.Contains(scopes, required) {
 			return nil, newRejection(ReasonScopeMissing, "write_scopes", "the Todo requires a scope that was not asked for")
 		}
-	}
-	refusal := newRejection(ReasonScopeOverlap, "write_scopes", "another active lease may write to the same paths")
-	for _, other := range d.view.unreleasedLeases() {
-		if other.TodoID != d.todo.ID && other.isActive(d.Now) && (other.Repository == d.todo.Repository || other.Repository == "" || d.todo.Repository == "") && ScopesOverlap(scopes, other.Scopes) {
-			refusal.Offenders = append(refusal.Offenders, other.TodoID)
-		}
-	}
-	if refusal.Offenders != nil {
-		return nil, refusal
 	}
 	return scopes, nil
 }
@@ -298,12 +288,4 @@ func (d decision) reclaim() (patch, *Refusal) {
 	receipt := leaseReceipt(*next)
 	receipt.SupersededOwner, receipt.SupersededEpoch = lease.Owner, lease.Epoch
 	return patch{claim: &agent, lease: next, ttl: d.cmd.TTLSeconds, receipt: receipt}, nil
-}
-
-// ScopesOverlap reports whether two lists of write scopes may cover the same path. It is conservative: a
-// segment with a wildcard matches any other, and a scope covers everything below it.
-func ScopesOverlap(a, b []string) bool {
-	return slices.ContainsFunc(a, func(x string) bool {
-		return slices.ContainsFunc(b, func(y string) bool { return scopePairOverlaps(x, y) })
-	})
 }

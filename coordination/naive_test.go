@@ -1,8 +1,6 @@
 package coordination_test
 
 import (
-	"fmt"
-	"slices"
 	"sort"
 	"time"
 
@@ -139,30 +137,11 @@ func (m *naive) judgeTaking(c naiveCommand, t *naiveTodo, open bool) string {
 	case c.verb == "reclaim_work" && m.now < t.end+m.grace:
 		return "rejected/lease_not_reclaimable"
 	}
-	for id, other := range m.todos {
-		if id != c.todo && other.owner != "" && other.end > m.now && naiveOverlap(c.params["write_scopes"].([]any), other.scopes) {
-			return "rejected/write_scope_overlap"
-		}
-	}
 	return ""
 }
 
-// naiveScopes are the scopes that are drawn, and naiveMeet those of them that meet.
-var (
-	naiveScopes = []string{"docs/**", "docs/a", "src"}
-	naiveMeet   = []string{"docs/** docs/**", "docs/** docs/a", "docs/a docs/**", "docs/a docs/a", "src src"}
-)
-
-func naiveOverlap(a, b []any) bool {
-	for _, x := range a {
-		for _, y := range b {
-			if slices.Contains(naiveMeet, fmt.Sprint(x, " ", y)) {
-				return true
-			}
-		}
-	}
-	return false
-}
+// naiveScopes are the scopes that are drawn.
+var naiveScopes = []string{"docs/**", "docs/a", "src"}
 
 // perform changes the model and returns what is special in the receipt.
 func (m *naive) perform(c naiveCommand, leaseID string) map[string]any {

@@ -112,7 +112,6 @@ func (p *projection) unreleasedLeases() []Lease {
 	var all []Lease
 	for _, r := range p.Leases {
 		if lease := projectionLease(canonical.MapOf(r.Text)); lease.ID != "" {
-			lease.Repository = p.Todos.Of(r.TodoID).Text("task_repository")
 			all = append(all, lease)
 		}
 	}
@@ -150,7 +149,7 @@ func (p *projection) todo(id string) (Todo, bool) {
 		return Todo{}, false
 	}
 	t := Todo{ID: id, Revision: p.revisions(id), Status: statusOf(o), ClaimedBy: o.Text("claimed_by"),
-		Repository: o.Text("task_repository"), Scopes: canonical.Texts(o["required_write_scopes"]), UserGate: o.Text("task_class") == userGate}
+		Scopes: canonical.Texts(o["required_write_scopes"]), UserGate: o.Text("task_class") == userGate}
 	t.Lease, t.Watermark = projectionLease(p.Leases.Of(id)), epochOf(p.Leases.Of(id))
 	ready, why := p.checkDependencies(o)
 	t.dependenciesMet = ready

@@ -58,7 +58,6 @@ const (
 	ReasonGate            Reason = "gate_closed"                 // rejected
 	ReasonClaimed         Reason = "todo_already_claimed"        // rejected
 	ReasonNotClaimed      Reason = "todo_not_claimed"            // rejected
-	ReasonScopeOverlap    Reason = "write_scope_overlap"         // rejected: an active lease may write there
 	ReasonScopeMissing    Reason = "write_scope_missing"         // rejected: a required scope was not requested
 	ReasonStaleFence      Reason = "stale_lease_fence"           // conflict, final: not the current lease id or epoch
 	ReasonNotHolder       Reason = "not_lease_holder"            // rejected

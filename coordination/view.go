@@ -25,16 +25,15 @@ type view interface {
 
 // Todo is one Todo with its lease and everything else that a decision needs.
 type Todo struct {
-	ID         string
-	Revision   int64
-	Status     string // open or done; on a projection head also blocked, deferred, archived
-	ClaimedBy  string
-	Watermark  int64 // the epoch of its last lease
-	Lease      Lease // its ID is empty if the Todo has no lease
-	Tokens     map[string]authority.Canonical
-	Repository string
-	Scopes     []string // scopes a lease must have
-	UserGate   bool
+	ID        string
+	Revision  int64
+	Status    string // open or done; on a projection head also blocked, deferred, archived
+	ClaimedBy string
+	Watermark int64 // the epoch of its last lease
+	Lease     Lease // its ID is empty if the Todo has no lease
+	Tokens    map[string]authority.Canonical
+	Scopes    []string // scopes a lease must have
+	UserGate  bool
 
 	permits         func(agent string) bool
 	gated           bool // always false for a projection head
@@ -45,13 +44,12 @@ func (t Todo) holder() string { return cmp.Or(t.ClaimedBy, t.Lease.Owner) }
 
 // Lease is a lease that was not released. It may have expired.
 type Lease struct {
-	TodoID     string
-	ID         string
-	Owner      string
-	Epoch      int64
-	ExpiresAt  Instant
-	Scopes     []string
-	Repository string
+	TodoID    string
+	ID        string
+	Owner     string
+	Epoch     int64
+	ExpiresAt Instant
+	Scopes    []string
 }
 
 // isActive reports whether the lease exists and expires after now.

@@ -2,7 +2,6 @@ package coordination
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 )
@@ -151,18 +150,4 @@ func (d decision) switchMode() (patch, *Refusal) {
 		return patch{}, refusal
 	}
 	return patch{mode: d.cmd.Mode, receipt: Receipt{Mode: d.cmd.Mode, PreviousMode: before}}, nil
-}
-
-// scopePairOverlaps reports whether two scopes may cover the same path.
-func scopePairOverlaps(x, y string) bool {
-	a, b := strings.Split(x, "/"), strings.Split(y, "/")
-	for i := 0; i < len(a) && i < len(b); i++ {
-		if a[i] == "**" || b[i] == "**" {
-			return true
-		}
-		if a[i] != b[i] && !strings.ContainsAny(a[i]+b[i], "*?[") {
-			return false
-		}
-	}
-	return true
 }

@@ -327,7 +327,6 @@ func TestCase25LeaseFolderWithStrangers(t *testing.T) {
 
 func TestCase27OverlappingScopesAlreadyThere(t *testing.T) {
 	g := caseGoal(t, "27-overlapping-scopes-already-there", "scope-goal")
-	expect(t, findingsWithCodes(g, CodeLeaseOverlap), "lease_scopes_overlap todo_sc_a.json:0 todo_sc_b")
 	if len(g.Leases) != 3 {
 		t.Errorf("%d leases", len(g.Leases))
 	}

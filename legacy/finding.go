@@ -89,7 +89,6 @@ const (
 	CodeLeaseGoalDiffers   = "lease_goal_differs"
 	CodeLeaseOutside       = "lease_stays_outside" // its Todo is archived or gone; the file is not imported
 	CodeLeaseNotClaimant   = "lease_owner_not_claimant"
-	CodeLeaseOverlap       = "lease_scopes_overlap"
 	CodeLeaseResidue       = "lease_residue" // left by a crashed writer; LoopX ignores it
 	CodeLeaseStranger      = "lease_stranger"
 	CodeLeaseFenceHeld     = "lifecycle_fence_held"       // no longer raised

@@ -76,7 +76,6 @@ func (g *Goal) inspectLeases() {
 			}
 		}
 	}
-	g.Findings = append(g.Findings, findOverlaps(g.Leases)...)
 }
 
 func (g *Goal) addFinding(f Finding) { g.Findings = append(g.Findings, f) }

@@ -46,11 +46,6 @@ func (l Lease) Expires() (at time.Time, ok bool) {
 	return at, err == nil
 }
 
-// Scopes are the paths that the lease's holder may write.
-func (l Lease) Scopes() []string {
-	return canonical.Texts(canonical.Member(l.Record, "write_scopes"))
-}
-
 var (
 	leaseName        = lazyRegexp(`^[A-Za-z0-9_-][A-Za-z0-9_.-]*\.json$`)
 	residueName      = lazyRegexp(`^\..+\.[0-9]+\.tmp$`)

@@ -16,7 +16,6 @@ func BenchmarkLeases(b *testing.B) {
 	for _, kind := range []struct{ name, status, scope string }{
 		{"released", "released", "batches/%d/**"},
 		{"expired", "active", "batches/%d/**"},
-		{"overlapping", "active", "batches/**/%d"},
 	} {
 		b.Run(kind.name, func(b *testing.B) {
 			roundTrip := func(leases int) func() error {
