@@ -4,6 +4,7 @@ import (
 	"context"
 	"path/filepath"
 	"slices"
+	"strconv"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/head"
@@ -101,6 +102,9 @@ func (r *run) sendProbes(ctx context.Context, prober *commandcheck.Prober, v *ve
 		v.Requests.Repeated += result.Repeated
 		v.addFindings(result.Outcomes)
 		v.noteChangedPolicies(result.Outcomes)
+		if result.Turns > 0 {
+			v.Notes = append(v.Notes, failures.JudgedTurns+strconv.FormatUint(result.Turns, 10))
+		}
 		for _, o := range result.Outcomes {
 			if o.Unchecked != "" {
 				why := r.shareableMessage(o.Unchecked, "LoopX refused it")

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 )
 
 // Depth selects the forms of a command that are sent.
@@ -28,6 +29,8 @@ type ProbeResult struct {
 	Outcomes []Outcome
 	// Refused counts the wrong requests that LoopX refused, and Repeated those that had no second effect.
 	Refused, Repeated uint64
+	// Turns counts the answers about a turn that obeyed their rule.
+	Turns uint64
 }
 
 // ProbeCheck is a group of requests, mostly those of one command.
@@ -44,6 +47,10 @@ func (p *Prober) ListChecks(depth Depth) (checks []ProbeCheck) {
 			checks = append(checks, ProbeCheck{c.name, run})
 		}
 	}
+	if rules := p.selectTurnRules(depth); len(rules) > 0 {
+		run := func(ctx context.Context) (ProbeResult, error) { return p.judgeTurns(ctx, rules) }
+		checks = append(checks, ProbeCheck{notchecked.Turn, run})
+	}
 	if p.Release.UpdatesStateFile() {
 		checks = append(checks, ProbeCheck{"the state file", p.checkStateFileUpdate})
 	}
@@ -55,7 +62,7 @@ func (p *Prober) CountOmitted(depth Depth) (n uint64) {
 	for _, c := range p.listProbedCommands() {
 		n += uint64(len(p.selectForms(c, All)) - len(p.selectForms(c, depth)))
 	}
-	return n
+	return n + uint64(len(p.selectTurnRules(All))-len(p.selectTurnRules(depth)))
 }
 
 func (p *Prober) selectForms(c probedCommand, depth Depth) []form {

@@ -88,7 +88,13 @@ func createProject(dir string, place authority.Place) (loopx.Goal, error) {
 		{"agent_id": editor, "actions": []string{"update"}, "requires_reason": false},
 		{"agent_id": overseer, "actions": []string{"complete"}, "requires_reason": true},
 	}
-	entry := fields{"id": place.GoalID(), "status": "active", "coordination": fields{"todo_lifecycle_authority": grants}}
+	entry := fields{
+		"id":           place.GoalID(),
+		"status":       "active",
+		"domain":       "rehearsal",
+		"adapter":      fields{"kind": "generic_project_goal_v0", "status": "connected"}, // a turn needs one
+		"coordination": fields{"todo_lifecycle_authority": grants},
+	}
 	project := loopx.Copy{Project: dir, Place: place, Agents: []string{check.Agent, Peer, editor, overseer}}
 	goal, err := project.Register(encode(fields{"goals": []fields{entry}}))
 	if err != nil {

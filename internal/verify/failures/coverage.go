@@ -21,6 +21,9 @@ const (
 // RanCommand begins a check's note that names a command which LoopX ran, and whose effect was judged.
 const RanCommand = "ran loopx "
 
+// JudgedTurns begins a check's note that counts the turns in which LoopX obeyed a rule.
+const JudgedTurns = "turns that obeyed their rule: "
+
 func judgesCommands(v evidence.CheckVerdict) bool {
 	return slices.Contains([]string{CheckWorks, CheckArchive, CheckArchiveOrder, CheckRefusals}, v.Check)
 }

@@ -53,9 +53,14 @@ func SummarizeProbes(r *evidence.Rehearsal) string {
 	return fmt.Sprintf("%d wrong and %s to LoopX changed nothing", sum.Refused, repeated)
 }
 
-// DescribeProbes is SummarizeProbes, and also counts the requests that only a strict rehearsal sends.
+// DescribeProbes is SummarizeProbes, and also counts the turns, and the requests that only a strict rehearsal sends.
 func DescribeProbes(r *evidence.Rehearsal) string {
 	text := SummarizeProbes(r)
+	for _, v := range r.Verdicts {
+		if turns := findNotes(v, JudgedTurns); text != "" && len(turns) > 0 {
+			text += "; " + JudgedTurns + turns[0]
+		}
+	}
 	if omitted := countProbes(r).Omitted; text != "" && omitted > 0 {
 		text += fmt.Sprintf("; --strict sends %d more", omitted)
 	}

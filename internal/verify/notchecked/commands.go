@@ -18,6 +18,7 @@ const (
 	Supersede        = "todo supersede"
 	ArchiveAgent     = "todo archive-completed --role agent"
 	ArchiveUser      = "todo archive-completed --role user"
+	Turn             = "quota should-run"
 )
 
 // ArchiveCommands run on every arm, and WorkCommands on each store.
