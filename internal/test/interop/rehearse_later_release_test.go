@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -31,6 +32,29 @@ func newCheckoutCalled(t *testing.T, release string, changes ...storeFault) chec
 	for _, change := range changes {
 		c.plant(t, change)
 	}
+	return c
+}
+
+// newLaterCheckout returns an untested release. Like LoopX from 2.4.2, it gives each new Todo its time of creation.
+func newLaterCheckout(t *testing.T, changes ...storeFault) checkout {
+	const group = `  ["completion_receipt_id"],`
+	const scopeFields = `"material_change_scope", "material_change_scope_generations",`
+	const ignored = `"last_actor_agent_id", "updated_at"]`
+	const derived = "_DERIVED_READ_MODEL_FIELDS = {"
+	stamp := func(module, clock string) storeFault {
+		now := clock + `.toISOString().replace(/\.\d{3}Z$/u, "Z"),`
+		return fault("", "creation time", "", "updated_at: "+now, "created_at: "+now+" updated_at: "+now).in(module)
+	}
+	c := newCheckoutCalled(t, "9.0.0", append(changes,
+		stamp("todo_create.ts", "input.now"), stamp(finishModule, "now"),
+		fault("", "a repeat is later", "", ignored, `"created_at", `+ignored).in("todo_create.ts"),
+		fault("", "no row shows it", "", derived, derived+`"created_at",`).in("../todos/machine_section_projection.py"),
+		fault("", "new fields", "", group, group+`[`+scopeFields+`], ["created_at"],`).in("coordination_projection.ts"),
+	)...)
+	rewriteFiles(t, filepath.Join(c.coordination, "coordination_state_contract*"), strings.NewReplacer(
+		`"reason",`, `"reason", "created_at",`, `'reason',`, `'reason', 'created_at',`,
+		`"material_change_generation",`, `"material_change_generation", `+scopeFields,
+		`'material_change_generation',`, `'material_change_generation', `+scopeFields).Replace)
 	return c
 }
 
@@ -88,7 +112,7 @@ func TestRehearsalNamesAChangedPolicy(t *testing.T) {
 	t.Parallel()
 	const policy = "this release refuses leases with overlapping write scopes"
 
-	screen, result := rehearsesLater(t, newCheckoutCalled(t, "9.0.0"))
+	screen, result := rehearsesLater(t, newLaterCheckout(t))
 
 	assert.Equal(t, 0, screen.Exit, screen)
 	assert.Contains(t, screen.Unwrapped(), policy)
@@ -100,7 +124,7 @@ func TestRehearsalNamesAChangedPolicy(t *testing.T) {
 func TestStrictRehearsalFailsAChangedPolicy_Slow(t *testing.T) {
 	t.Parallel()
 
-	screen, result := rehearsesLater(t, newCheckoutCalled(t, "9.0.0"), "--strict")
+	screen, result := rehearsesLater(t, newLaterCheckout(t), "--strict")
 
 	wantCauses(t, screen, "task-lease acquire: answer, when sent for src/** while src/lib/** is held")
 	assert.Equal(t, "policy_changed", result.First.Code)
@@ -110,7 +134,7 @@ func TestStrictRehearsalFailsAChangedPolicy_Slow(t *testing.T) {
 // The policy has changed too, which must hide no fault.
 func TestLaterReleaseMayLoseNoSafeguard(t *testing.T) {
 	t.Parallel()
-	c := newCheckoutCalled(t, "9.0.0", misreadTodos(gatesApplyToNobody+" | "+ignoredExclusion))
+	c := newLaterCheckout(t, misreadTodos(gatesApplyToNobody+" | "+ignoredExclusion))
 	c.disable(t, loopxRefusal{module: "todo_claim.ts", line: 266, name: "a second claimant wins"})
 
 	screen, result := rehearsesLater(t, c)
@@ -131,7 +155,7 @@ func TestLaterReleaseMayLoseNoSafeguard(t *testing.T) {
 func TestLaterReleaseMayDropNoEvents_Slow(t *testing.T) {
 	t.Parallel()
 
-	screen, result := rehearsesLater(t, newCheckoutCalled(t, "9.0.0", sampledFaults[0]))
+	screen, result := rehearsesLater(t, newLaterCheckout(t, sampledFaults[0]))
 
 	assert.Equal(t, 4, screen.Exit, screen)
 	assert.Contains(t, result.First.Field, "events[0]")
@@ -143,7 +167,7 @@ func TestLaterReleaseMayNotArchiveInAnotherOrder_Slow(t *testing.T) {
 	reversed := fault("", "the order is reversed", "",
 		"compareTodoPresentation(left, right)", "compareTodoPresentation(right, left)").in(selectModule)
 
-	screen := newInstalledGoal(t, packaged).rehearsesOnScreen(t, newCheckoutCalled(t, "9.0.0", reversed).program)
+	screen := newInstalledGoal(t, packaged).rehearsesOnScreen(t, newLaterCheckout(t, reversed).program)
 
 	screen.Want(t, 4, "archive_state")
 }
