@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
 var actions = map[string]string{
@@ -109,6 +110,9 @@ func HoldSubjects(group hold.Group) (lines []string) {
 	if !isOnlyAKey && !isInPath && first.Record != "" {
 		lines = append(lines, "affected: "+nameRecords(group))
 	}
+	if group.Code == legacy.CodeFieldNotHeld && len(group.Holds) > namedRecords {
+		lines = append(lines, "fields: "+countFields(group))
+	}
 	if isInPath && len(group.Holds) > 1 {
 		return append(lines, fmt.Sprintf("%s, and %d more (--details)", first.Local, len(group.Holds)-1))
 	}
@@ -160,8 +164,24 @@ func CommandTables(plans ...cutover.Plan) (tables []screen.Table) {
 	return tables
 }
 
+// countFields names every field of a group whose records end with one, so that a common one hides no other.
+func countFields(group hold.Group) string {
+	counts := map[string]int{}
+	for _, h := range group.Holds {
+		counts[h.Record[strings.LastIndex(h.Record, ".")+1:]]++
+	}
+	var names []string
+	for _, field := range slices.Sorted(maps.Keys(counts)) {
+		names = append(names, fmt.Sprintf("%s (%d)", field, counts[field]))
+	}
+	return strings.Join(names, ", ")
+}
+
+// namedRecords is the number of records that nameRecords names.
+const namedRecords = 2
+
 func nameRecords(group hold.Group) string {
-	if more := len(group.Holds) - 2; more > 0 {
+	if more := len(group.Holds) - namedRecords; more > 0 {
 		return fmt.Sprintf("%s, %s and %d more", group.Holds[0].Record, group.Holds[1].Record, more)
 	}
 	return group.Examples()
