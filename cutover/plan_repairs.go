@@ -19,6 +19,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // addRepairCommands adds a note for each LoopX command that clears a hold on Markdown files. Unlike the text of a
@@ -116,21 +117,25 @@ func (pl planner) locateFinding(f legacy.Finding) string {
 // A store takes values that Markdown cannot hold, such as a note of two lines. One such value stops all updates of the
 // state file, and holds a rollback to Markdown. This file has the advice for both.
 
-// addValueRepairs adds to the plan of a rollback how to replace the values that block it.
+// addValueRepairs adds to the plan of a rollback how to replace the values that block it, and the resume conditions
+// that would stop working.
 func (pl planner) addValueRepairs(ctx context.Context, p *Plan, at authority.Head) {
-	var blocking []*hold.Hold
+	var curable []*hold.Hold
 	fields := map[string][]string{}
 	for i, h := range p.Holds {
-		if reason.Of(h.Code).OfValue && !h.Acceptable && h.Remedy == "" {
+		isCondition := h.Code == legacy.CodeConditionUnsupported && !slices.ContainsFunc(pl.r.Accept,
+			func(a manifest.Accepted) bool { return a.Hold == h.Code && cmp.Or(a.Record, h.Record) == h.Record })
+		if reason.Of(h.Code).OfValue && (!h.Acceptable || isCondition) && h.Remedy == "" {
 			todo, field, _ := strings.Cut(h.Record, ".")
 			fields[todo] = append(fields[todo], field)
-			blocking = append(blocking, &p.Holds[i])
+			curable = append(curable, &p.Holds[i])
 		}
 	}
-	if blocking == nil {
+	if curable == nil {
 		return
 	}
 	advisor := pl.f.env().FindRepairAdvisor(ctx)
+	release := advisor.NameForRepairs(at.Projection)
 	byTodo := advisor.AdviseOnValues(ctx, at, fields, pl.f.Now())
 	var commands []string
 	for _, todo := range slices.Sorted(maps.Keys(byTodo)) {
@@ -139,12 +144,11 @@ func (pl planner) addValueRepairs(ctx context.Context, p *Plan, at authority.Hea
 	for _, command := range commands {
 		p.Notes = append(p.Notes, Note{screen.RepairLabel, command})
 	}
-	remedy := "have the Todo finished, after which the hold can be accepted"
+	var cure, hints string
 	if commands != nil {
-		remedy = "run the listed commands with " + advisor.NameForRepairs() + ", or " + remedy + ". " +
-			check.DescribePlaceholders(commands)
+		cure, hints = "run the listed commands with "+release+", or ", ". "+check.DescribePlaceholders(commands)
 	} else if len(byTodo) > 0 {
-		remedy = "preview again once the leases have ended, or " + remedy
+		cure = "preview again once the leases have ended, or "
 	}
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(fields)), func(todo string) bool {
 		_, isAdvised := byTodo[todo]
@@ -155,12 +159,15 @@ func (pl planner) addValueRepairs(ctx context.Context, p *Plan, at authority.Hea
 		others = append(others[:named], "and "+strconv.Itoa(more)+" more")
 	}
 	if len(others) > 0 {
-		remedy += ". No command of " + advisor.NameForRepairs() + " is known to change " + strings.Join(others, ", ")
+		hints += ". No command of " + release + " is known to change " + strings.Join(others, ", ")
 	}
-	for _, h := range blocking {
-		h.Remedy = remedy
-		if h.Code == reason.ValidationMissing {
-			h.Remedy = "copy the command from the host that added it, or " + remedy
+	for _, h := range curable {
+		h.Remedy = cure + "have the Todo finished, after which the hold can be accepted" + hints
+		switch h.Code {
+		case legacy.CodeConditionUnsupported:
+			h.Remedy = cure + "accept, and change the Todo with LoopX 1.4.2 afterwards" + hints
+		case reason.ValidationMissing:
+			h.Remedy = "copy the command from the host that added it, or " + h.Remedy
 		}
 	}
 }

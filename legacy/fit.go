@@ -96,7 +96,7 @@ func (f *fitter) fitMetadata(todo canonical.Map) {
 		if field.private || identifiesRow || field.holds(value) {
 			continue
 		}
-		if field.key == resumeKey && hasLaterCondition(todo) {
+		if field.key == resumeKey && hasLaterCondition(todo) && isUnfinished(todo) {
 			f.findings = append(f.findings, newOmittedConditionFinding(todo))
 			delete(todo, resumeKey)
 			continue

@@ -28,12 +28,13 @@ func hasLaterCondition(todo canonical.Map) bool {
 	return condition != "" && readResume(condition) == nil && laterConditionPattern().MatchString(condition)
 }
 
+func isUnfinished(todo canonical.Map) bool {
+	return !isFinished(todo) && sectionRole(todo) != RoleArchive
+}
+
 func newOmittedConditionFinding(todo canonical.Map) Finding {
 	effect := "the Todo no longer waits"
-	switch {
-	case isFinished(todo):
-		effect = inRetainedArchive
-	case todo.Text("status") != "open":
+	if todo.Text("status") != "open" {
 		effect = "the Todo stays " + todo.Text("status") + " until someone changes it"
 	}
 	return newConditionFinding(todo, "LoopX 1.4.2 cannot read this condition: it is omitted, and "+effect)
@@ -50,8 +51,7 @@ func FindEndlessWaits(projection authority.Canonical, imported []byte) (findings
 	for _, todo := range todosOf(projection) {
 		condition := todo.Text(resumeKey)
 		isWritten := condition != "" && fieldOf(Later, resumeKey).holds(todo[resumeKey])
-		isUnfinished := !isFinished(todo) && sectionRole(todo) != RoleArchive
-		if isWritten && isUnfinished && !evaluatedConditionPattern().MatchString(condition) {
+		if isWritten && isUnfinished(todo) && !evaluatedConditionPattern().MatchString(condition) {
 			const detail = "LoopX 1.4.2 cannot evaluate this condition, so the Todo would wait for ever"
 			found := newConditionFinding(todo, detail)
 			found.Value = condition

@@ -103,6 +103,7 @@ func init() {
 		acceptableHold("resume_condition_unsupported",
 			"LoopX 1.4.2 cannot evaluate a Todo's resume condition. It stops only a move to Markdown.",
 			"Change the condition with the commands of LoopX that the preview prints, or accept.").ofValue().
+			summary("LoopX 1.4.2 cannot evaluate a resume condition").
 			acceptIf("you will hold back or resume that Todo by hand"),
 		hold("head_schema_migration_required",
 			"The coordination head has schema v0.",

@@ -31,7 +31,7 @@ type UnfitValues struct {
 func (d Rendering) findUnfitValues(ctx context.Context, env *observe.Env) *UnfitValues {
 	state := legacy.UndoFormatting(d.Before.State, d.Head.Projection)
 	_, findings := legacy.Fit(state, d.Head.Projection, d.Before.Declarations())
-	isDisplayed := func(found legacy.Finding) bool { return found.Code == legacy.CodeConditionUnsupported }
+	isDisplayed := func(found legacy.Finding) bool { return found.Key == "resume_when" } // as a later LoopX shows it
 	findings = slices.DeleteFunc(findings, isDisplayed)
 	todos := head.Of(d.Head.Projection).Todos
 	isFinished := func(found legacy.Finding) bool { return todos.Of(found.TodoID).Text("status") == "done" }
@@ -55,7 +55,8 @@ func (d Rendering) findUnfitValues(ctx context.Context, env *observe.Env) *Unfit
 		return u
 	}
 	advisor := env.FindRepairAdvisor(ctx)
-	u.adviseRepair(advisor.NameForRepairs(), fields, advisor.AdviseOnValues(ctx, d.Head, fields, env.Now()))
+	byTodo := advisor.AdviseOnValues(ctx, d.Head, fields, env.Now())
+	u.adviseRepair(advisor.NameForRepairs(d.Head.Projection), fields, byTodo)
 	return u
 }
 

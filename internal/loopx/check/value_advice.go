@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 )
 
 // The rules are those of todo_update_admission.ts and completion_validation_revision.ts in LoopX 2.1.1 and 1.4.2.
@@ -65,6 +66,9 @@ func DescribePlaceholders(commands []string) string {
 	for _, hint := range [][2]string{
 		{"=SCOPE", "Repeat the flag for every scope that is to stay, without a comma, semicolon or bar"},
 		{"=COMMAND", "Add a validation's label and timeout again, if it has them"},
+		{"=CONDITION", "CONDITION is todo_done:TODO or resume_at:TIME, in whole seconds; it defers an open Todo"},
+		{"=monitor_changed:", "Without its scope, a wait ends at any change of its monitor"},
+		{"=SUCCESSOR", "SUCCESSOR is the id of an open Todo that does not wait"},
 		{"=REVISION", "REVISION is the provider_revision that LoopX's todo list then prints in JSON"},
 		{"monitor-poll", "LoopX refuses monitor-poll while a gate stops its agent, so answer such a gate first"},
 		{"--next-agent-todo", "The successor of a superseded Todo lacks its note, scopes and validation; set them again"},
@@ -78,14 +82,21 @@ func DescribePlaceholders(commands []string) string {
 
 // NameForRepairs names the release whose commands AdviseOnValues gives. LoopX 2 cannot write a Goal in Markdown, so
 // the owner of an earlier release is not sent there.
-func (c Checker) NameForRepairs() string {
-	if c.hasLoopX1() {
+func (c Checker) NameForRepairs(projection authority.Canonical) string {
+	switch {
+	case needsLaterLoopX(projection):
+		return "the LoopX that wrote the store"
+	case c.hasLoopX1():
 		return "LoopX 1.4.2"
 	}
 	return "LoopX 2.1"
 }
 
 func (c Checker) hasLoopX1() bool { return c.Release != "" && c.Release.WritesLegacy() }
+
+func needsLaterLoopX(projection authority.Canonical) bool {
+	return !CanUse("2.1.1", loopx.Layout{Kind: authority.KindSQLite}, projection)
+}
 
 // AdviseOnValues says, by id, how LoopX replaces some fields of each Todo. A Todo is absent if it is finished, or if
 // LoopX has no command for one of its fields, or would refuse it.
@@ -101,6 +112,7 @@ func (c Checker) AdviseOnValues(
 	for _, lease := range a.leases {
 		leases[lease.Text("todo_id")] = lease
 	}
+	isForLoopX1 := c.hasLoopX1() && !needsLaterLoopX(head.Projection)
 	advice := map[string]ValueAdvice{}
 	for _, todo := range a.todos {
 		id := todo.Text("todo_id")
@@ -109,7 +121,7 @@ func (c Checker) AdviseOnValues(
 		}
 		e := todoEdit{repairAdvisor: a, todo: todo, lease: leases[id], key: "repair-" + id + "-" + head.Cursor.String()}
 		e.agent = e.chooseAgent()
-		e.isForLoopX1 = c.hasLoopX1()
+		e.isForLoopX1 = isForLoopX1
 		e.isWaiting = a.isWaiting(todo, now)
 		commands := e.replaceFields(fields[id])
 		if commands == nil || !e.isPossible(fields[id]) {
@@ -189,9 +201,15 @@ func (e todoEdit) isPossible(fields []string) bool {
 }
 
 func (e todoEdit) replaceFields(fields []string) []string {
+	if i := slices.Index(fields, "resume_when"); i >= 0 && e.removeScope() == nil {
+		return e.replaceConditionAfter(slices.Concat(fields[:i], fields[i+1:]))
+	}
 	var repairs []valueRepair
 	for _, field := range fields {
 		found := findValueRepairs(field)
+		if field == "resume_when" {
+			found = e.removeScope()
+		}
 		if found == nil {
 			return nil
 		}
@@ -217,6 +235,61 @@ func (e todoEdit) replaceFields(fields []string) []string {
 	}
 	return commands
 }
+
+// removeScope returns the command that makes an open Todo wait for its whole monitor, or nil if it has no scoped wait
+// that LoopX would set again. LoopX demands successors on which agents can work meanwhile.
+func (e todoEdit) removeScope() []valueRepair {
+	condition, _, isScoped := strings.Cut(e.todo.Text("resume_when"), "@")
+	monitor, isOnMonitor := strings.CutPrefix(condition, "monitor_changed:")
+	isOpen := func(todo canonical.Map, class string) bool {
+		return todo.Text("status") == "open" && todo.Text("task_class") == class
+	}
+	canWait := isOpen(e.todo, "advancement_task") && isOpen(e.findTodo(monitor), "continuous_monitor")
+	if !isScoped || !isOnMonitor || !canWait {
+		return nil
+	}
+	flags := "--resume-when=" + condition
+	successors := canonical.Texts(e.todo["successor_todo_ids"])
+	if len(successors) == 0 || slices.ContainsFunc(successors, func(id string) bool {
+		successor := e.findTodo(id)
+		return !isOpen(successor, "advancement_task") || successor.Text("resume_when") != ""
+	}) {
+		flags += " --successor-todo-id=SUCCESSOR"
+	}
+	return []valueRepair{{command: updateCommand, flags: flags}}
+}
+
+func (a repairAdvisor) findTodo(id string) canonical.Map {
+	if i := slices.IndexFunc(a.todos, func(todo canonical.Map) bool { return todo.Text("todo_id") == id }); i >= 0 {
+		return a.todos[i]
+	}
+	return nil
+}
+
+// replaceConditionAfter replaces some other fields, and then the resume condition. It defers an open Todo, since that
+// needs neither a successor nor a lease, which LoopX may refuse while the Todo waits.
+func (e todoEdit) replaceConditionAfter(others []string) []string {
+	var commands []string
+	if len(others) > 0 || e.mustSupersede() {
+		commands = e.replaceFields(others)
+	}
+	hasOtherHolder := e.lease != nil && e.lease.Text("owner") != e.agent
+	switch {
+	case e.mustSupersede():
+		return commands
+	case len(others) > 0 && commands == nil, e.mode == "hard_lease" && (hasOtherHolder || e.isForLoopX1):
+		return nil
+	}
+	status := e.todo.Text("status")
+	if status == "open" {
+		status = "deferred"
+	} else {
+		commands = append(commands, e.spellOnTodo(updateCommand, "--status=open", "--clear-resume-when", reasonFlag))
+	}
+	return append(commands, e.spellOnTodo(updateCommand, "--status="+status, "--resume-when=CONDITION", reasonFlag))
+}
+
+const reasonFlag = "--reason=TEXT" // the stored one is private, and advice ends up in logs
 
 func (e todoEdit) isRefused(r valueRepair) bool {
 	if e.isWaiting && (r.isWork || e.needsLease(r)) {
@@ -267,15 +340,16 @@ func (e todoEdit) whileOpen(commands []string) []string {
 	if status == "open" {
 		return commands
 	}
-	const why = "--reason=TEXT" // the stored one is private, and advice ends up in logs
 	condition := "--clear-resume-when"
-	if when := e.todo.Text("resume_when"); when != "" {
+	if when := e.todo.Text("resume_when"); strings.HasPrefix(when, "monitor_changed:") {
+		return nil // LoopX sets such a condition only on an open Todo, so the wait would be lost
+	} else if when != "" {
 		condition = "--resume-when=" + when
 	}
 	return slices.Concat(
-		[]string{e.spellOnTodo(updateCommand, "--status=open", "--clear-resume-when", why)},
+		[]string{e.spellOnTodo(updateCommand, "--status=open", "--clear-resume-when", reasonFlag)},
 		commands,
-		[]string{e.spellOnTodo(updateCommand, "--status="+status, condition, why)},
+		[]string{e.spellOnTodo(updateCommand, "--status="+status, condition, reasonFlag)},
 	)
 }
 
