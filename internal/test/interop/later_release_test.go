@@ -52,18 +52,21 @@ func imitate(t *testing.T, release string, replacements ...string) string {
 	return path
 }
 
-// withScopes is LoopX 2.4 as far as its source is known: Todos have two more fields.
-func withScopes(t *testing.T) string {
-	return imitate(t, "2.4.1",
-		`"material_change_generation",`, `"material_change_generation", "material_change_scope", "material_change_scope_generations",`,
-		`'material_change_generation',`, `'material_change_generation', 'material_change_scope', 'material_change_scope_generations',`,
-		"  [\"completion_receipt_id\"],\n];", "  [\"completion_receipt_id\"],\n  [\"material_change_scope\", \"material_change_scope_generations\"],\n];")
+// patchWithAField is in no table, and has the commands of 2.1.1.
+const patchWithAField = "2.1.9"
+
+// withUnknownField is a LoopX whose Todos have a field that this program does not know.
+func withUnknownField(t *testing.T) string {
+	return imitate(t, patchWithAField,
+		`"material_change_generation",`, `"material_change_generation", "reviewers",`,
+		`'material_change_generation',`, `'material_change_generation', 'reviewers',`,
+		"  [\"completion_receipt_id\"],\n];", "  [\"completion_receipt_id\"],\n  [\"reviewers\"],\n];")
 }
 
 func TestLaterRelease_Slow(t *testing.T) {
 	t.Parallel()
-	later := withScopes(t)
-	upgrade := func(d *installedGoal) { d.release, d.path = "2.4.1", later }
+	later := withUnknownField(t)
+	upgrade := func(d *installedGoal) { d.release, d.path = patchWithAField, later }
 
 	t.Run("Markdown", func(t *testing.T) {
 		d := installedMarkdownGoal(t, packaged)
@@ -77,8 +80,8 @@ func TestLaterRelease_Slow(t *testing.T) {
 		d.ownImport()
 		upgrade(d)
 		d.works("file_v0")
-		if text, err := os.ReadFile(d.journal()); err != nil || !bytes.Contains(text, []byte("material_change_scope_generations")) {
-			t.Fatalf("the head does not declare the new fields: %v", err)
+		if text, err := os.ReadFile(d.journal()); err != nil || !bytes.Contains(text, []byte("reviewers")) {
+			t.Fatalf("the head does not declare the new field: %v", err)
 		}
 		return d
 	}
@@ -86,10 +89,8 @@ func TestLaterRelease_Slow(t *testing.T) {
 		d := journal(t)
 		d.migrate("inspect").OK(t)
 		preview := d.migrate(cutoverTo("sqlite:")...).OK(t)
-		if wantLoopXReport(t, preview, "compatible", "worked on a disposable copy"); !strings.Contains(preview.Text, "are copied unchanged") {
-			t.Errorf("no note names the fields\n%s", preview)
-		}
-		d.refuses(cutoverTo("sqlite:", "--no-loopx-check"), "contract_unknown", "material_change_scope")
+		wantLoopXReport(t, preview, "compatible", "worked on a disposable copy")
+		d.migrate(cutoverTo("sqlite:", "--no-loopx-check")...).OK(t)
 		d.run(program(t, built), "--registry", d.registry(), "--output=json", "cutover", "--all", "--to=sqlite", "--max-stall=2m", "--yes").OK(t)
 		d.works("sqlite_v0")
 		d.move("rollback")
@@ -104,7 +105,7 @@ func TestLaterRelease_Slow(t *testing.T) {
 			t.Errorf("want LoopX's message, and no advice to use a release that cannot read the head\n%s", a)
 		}
 		d.install(packaged)
-		if a := d.migrate("status", "--check-loopx"); !strings.Contains(a.Text, "upgrade LoopX to 2.3.0 or later") {
+		if a := d.migrate("status", "--check-loopx"); !strings.Contains(a.Text, "upgrade to the LoopX that wrote it") {
 			t.Errorf("want the advice to upgrade LoopX\n%s", a)
 		}
 	})

@@ -72,7 +72,7 @@ func TestRehearsalPassesHarmlessChanges(t *testing.T) {
 func TestRehearsalPassesWithALaterRelease_Slow(t *testing.T) {
 	t.Parallel()
 	d := newInstalledGoal(t, newest)
-	d.release, d.path = "2.4.1", withScopes(t)
+	d.release, d.path = patchWithAField, withUnknownField(t)
 	d.addTodo().OK(t)
 	a, report := d.rehearsesWith(t, d.path, "file,postgresql", "--strict")
 	if got := storeChecks(report); a.Exit != 0 || got != allStoreChecks {
