@@ -185,6 +185,12 @@ func findLoopXProblem(
 	if !c.Tries(layout.Kind) {
 		return nil, nil
 	}
+	if slices.ContainsFunc(p.Holds, func(h hold.Hold) bool { return h.Code == hold.ModeUnsaid }) {
+		// LoopX 2 refuses work in the present mode, which the move will replace.
+		members := canonical.MapOf(projection)
+		members.SetText("handoff_mode", "hard_lease")
+		projection = members.Spell()
+	}
 	trial, err := c.Try(ctx, layout, projection, imported)
 	if trial.Problem != nil || err != nil {
 		return trial.Problem, err

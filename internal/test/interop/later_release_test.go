@@ -75,6 +75,16 @@ func TestLaterRelease_Slow(t *testing.T) {
 		d.works("sqlite_v0")
 	})
 
+	t.Run("Markdown without a handoff mode", func(t *testing.T) {
+		d := newInstalledGoal(t, "1.2.0")
+		d.ask("handoff-mode", "set", "--mode", "legacy").OK(t)
+		upgrade(d)
+		a := d.migrate(cutoverTo("sqlite:", "--writers-stopped")...)
+		if a.Reason() != "handoff_mode_unsaid" || strings.Contains(a.Text, "loopx_trial_failed") {
+			t.Errorf("want only the question of the mode\n%s", a)
+		}
+	})
+
 	journal := func(t *testing.T) *installedGoal {
 		d := installedMarkdownGoal(t, packaged)
 		d.ownImport()
