@@ -75,7 +75,6 @@ func upgradeToLater(t testing.TB, site string) {
 	const commitsCompletion = "return commitTerminalResult(store, input, requestSha, head, result, mutations,"
 	in := func(path string) string { return filepath.Join(site, "loopx", path) }
 	for path, pairs := range map[string][]string{
-		"__init__.py":                            {`"` + packaged + `"`, `"` + laterRelease + `"`},
 		"control_plane/effect_runtime.py":        {"_BYTES = 2 * 1024 * 1024", "_BYTES = 8 * 1024 * 1024"},
 		"control_plane/effect_runtime_server.ts": {"_BYTES = 2 * 1024 * 1024", "_BYTES = 8 * 1024 * 1024"},
 		"control_plane/todos/machine_region.py":  {"or legacy_continuation", `or legacy_continuation or content.startswith("<!-- loopx:todo-archive-pointer ")`},
@@ -106,9 +105,27 @@ func upgradeToLater(t testing.TB, site string) {
 			})
 		}
 	}
-	record := filepath.Join(site, "loopx-"+laterRelease+".dist-info")
-	clitest.Must(t, os.Rename(filepath.Join(site, "loopx-"+packaged+".dist-info"), record))
-	replaceIn(t, filepath.Join(record, "METADATA"), "\nVersion: "+packaged, "\nVersion: "+laterRelease)
+	renameRelease(t, site, packaged, laterRelease)
+}
+
+// unlistedRelease is missing from the table of releases, which otherwise treats it as laterRelease.
+const unlistedRelease = laterRelease + "rc1"
+
+// unlistedLoopX is laterLoopX under a name that gets a trial.
+func unlistedLoopX(t testing.TB) string {
+	t.Helper()
+	loopx, site := privateCopyOf(t, packaged)
+	upgradeToLater(t, site)
+	renameRelease(t, site, laterRelease, unlistedRelease)
+	return loopx
+}
+
+func renameRelease(t testing.TB, site, from, to string) {
+	t.Helper()
+	replaceIn(t, filepath.Join(site, "loopx", "__init__.py"), `"`+from+`"`, `"`+to+`"`)
+	record := filepath.Join(site, "loopx-"+to+".dist-info")
+	clitest.Must(t, os.Rename(filepath.Join(site, "loopx-"+from+".dist-info"), record))
+	replaceIn(t, filepath.Join(record, "METADATA"), "\nVersion: "+from, "\nVersion: "+to)
 }
 
 // rewriteFiles applies change to the files that match a pattern, and requires that it alters at least one.

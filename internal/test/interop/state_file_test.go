@@ -67,9 +67,9 @@ func TestAStateFileThatATestedReleaseCannotParseMeansNo_Slow(t *testing.T) {
 
 func TestAShortenedStateFile_Slow(t *testing.T) {
 	t.Parallel()
-	s, later := markdownScene(t), laterLoopX(t)
+	s := markdownScene(t)
 	s.addDoneRows(7)
-	s.release, s.path = laterRelease, later
+	s.release, s.path = laterRelease, laterLoopX(t)
 	s.move(cutoverTo("sqlite:", "--writers-stopped")...)
 	todo := s.addTodo().OK(t).Str("todo_id")
 	requireTexts(t, s.stateText(), "active_done_omitted=2")
@@ -85,7 +85,8 @@ func TestAShortenedStateFile_Slow(t *testing.T) {
 	s.requireCurrentStateFile()
 
 	// The release after the next writes a line that nobody knows yet.
-	s.release, s.path = laterRelease, later
+	later := unlistedLoopX(t)
+	s.release, s.path = unlistedRelease, later
 	regions, err := filepath.Glob(filepath.Join(later, "../../lib/*/site-packages/loopx/control_plane/todos/machine_region.py"))
 	clitest.Must(t, err)
 	replaceIn(t, regions[0], "or legacy_continuation", `or content == "And more." or legacy_continuation`)
@@ -129,7 +130,7 @@ func TestAnotherStoreWroteTheStateFile_Slow(t *testing.T) {
 func TestTheTrialReadsTheStoreBack_Slow(t *testing.T) {
 	t.Parallel()
 	d := newInstalledGoal(t, newest)
-	d.release, d.path = laterRelease, laterLoopX(t)
+	d.release, d.path = unlistedRelease, unlistedLoopX(t)
 	d.wrap(`"$real" "$@" || exit
 case "$*" in *" todo complete "*)
 	for word; do case $word in */file/project/*) word=${word#*=}; find "${word%/project/*}" -name 'authority-store-*.json' -exec sed -i 's/_store_v[01]/_store_v9/' {} +; esac; done
