@@ -88,7 +88,7 @@ func TestRehearsalPassesWithTheImitationOfALaterRelease_Slow(t *testing.T) {
 	a, report := d.rehearsesWith(t, laterLoopX(t), "file,sqlite,postgresql", "--strict")
 
 	a.Want(t, 0, "also archived finished Todos")
-	assert.Contains(t, storeChecks(report), "gateway writes postgresql")
+	assert.Contains(t, storeChecks(report), "loopx writes postgresql")
 	wantEveryCommandChecked(t, report)
 }
 
