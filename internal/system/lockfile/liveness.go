@@ -60,7 +60,7 @@ func (s *markerSnapshot) ownerLiveness() (liveness, int) {
 		}
 		return alive, 0
 	}
-	if s.owner.PID <= 0 || s.owner.PID > math.MaxInt32 {
+	if s.hasAbandonmentNotice() || s.owner.PID <= 0 || s.owner.PID > math.MaxInt32 {
 		return dead, 0
 	}
 	pid := int(s.owner.PID)
@@ -74,6 +74,13 @@ func (s *markerSnapshot) ownerLiveness() (liveness, int) {
 		return dead, pid
 	}
 	return invisible, pid
+}
+
+// hasAbandonmentNotice reports whether the owner has given the lock up. From 2.4.3, a LoopX process that fails to
+// remove its marker leaves such a notice, and may go on running.
+func (s *markerSnapshot) hasAbandonmentNotice() bool {
+	notice, err := os.Stat(s.abandonmentNoticePath())
+	return err == nil && notice.Mode().IsRegular()
 }
 
 func (s *markerSnapshot) age() time.Duration { return time.Since(s.info.ModTime()) }

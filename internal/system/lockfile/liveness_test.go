@@ -63,3 +63,30 @@ func TestCheckNoticesARemovedLock(t *testing.T) {
 		_ = lock.Release() // it is lost
 	}
 }
+
+func TestMarkerOfALiveProcessIsStaleOnlyWithItsAbandonmentNotice(t *testing.T) {
+	const (
+		notice      = ".abandoned.ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad" // SHA-256 of abc
+		otherNotice = ".abandoned.e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
+		claim       = ".claim.ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
+	)
+	target := filepath.Join(t.TempDir(), "t")
+	liveOwner := fmt.Sprintf(`{"pid":%d,"token":"abc"}`, os.Getpid())
+	writeAgedFile(t, target+marker, liveOwner, 0)
+
+	writeAgedFile(t, target+marker+otherNotice, "", 0)
+	_, err := acquire(lockfile.Marker, target, 0)
+	require.Error(t, err, "the notice for another token freed the lock")
+
+	writeAgedFile(t, target+marker+notice, "", 0)
+	writeAgedFile(t, target+marker+claim, liveOwner, 0)
+	_, err = acquire(lockfile.Marker, target, 0)
+	require.Error(t, err, "the lock was taken although a writer still has its claim")
+
+	require.NoError(t, os.Remove(target+marker+claim))
+	require.Empty(t, lockfile.FindStuck(target), "a lock that LoopX takes over is called stuck")
+	lock, err := acquire(lockfile.Marker, target, 0)
+	require.NoError(t, err)
+	require.NoError(t, lock.Release())
+	require.NoFileExists(t, target+marker+notice)
+}

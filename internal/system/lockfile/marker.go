@@ -168,6 +168,9 @@ func (m *marker) release(claim *marker, token string) error {
 func removeStaleMarker(path string) error {
 	return removeIfStale(path, errChanged, func(seen *markerSnapshot) error {
 		err := claimAndRemoveLock(path, seen.claimToken(), "stale", seen.checkUnchanged)
+		if err == nil && seen.hasAbandonmentNotice() {
+			_ = faultio.Remove(seen.abandonmentNoticePath()) // if it stays, it names a token that is never used again
+		}
 		if err == nil || errors.Is(err, errReplaced) {
 			return errChanged
 		}

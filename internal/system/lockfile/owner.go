@@ -143,9 +143,17 @@ func (s *markerSnapshot) claimToken() string {
 	return unreadableToken
 }
 
+func (s *markerSnapshot) abandonmentNoticePath() string {
+	return s.path + ".abandoned." + hashToken(s.owner.Token)
+}
+
 func claimPath(lockPath, token string) string {
+	return fmt.Sprintf("%s.claim.%s", lockPath, hashToken(token))
+}
+
+func hashToken(token string) string {
 	sum := sha256.Sum256([]byte(token))
-	return fmt.Sprintf("%s.claim.%s", lockPath, hex.EncodeToString(sum[:]))
+	return hex.EncodeToString(sum[:])
 }
 
 // errorIfLockTaken converts the result of a non-blocking lock call into an error: errTaken if the lock was not free.
