@@ -60,12 +60,30 @@ func TestDatabaseThatIsInUseIsNotMoved_Slow(t *testing.T) {
 	reader, err := sql.Open("sqlite", g.Flow.Place.Database())
 	require.NoError(t, err)
 	defer reader.Close()
-	require.NoError(t, reader.QueryRowContext(t.Context(), "SELECT count(*) FROM commits").Scan(new(int)))
+	reading, err := reader.BeginTx(t.Context(), nil)
+	require.NoError(t, err)
+	defer reading.Rollback()
+	require.NoError(t, reading.QueryRowContext(t.Context(), "SELECT count(*) FROM commits").Scan(new(int)))
+	g.commit("only in the log")
 
 	err = reconcile.Move(t.Context(), g.Flow.Goal(), g.local(migrate.SQLite), filepath.Join(t.TempDir(), "aside"))
 
 	require.Error(t, err)
 	assert.FileExists(t, g.Flow.Place.Database())
+}
+
+func TestLogOfADeletedDatabaseLeavesTheDefaultLocation(t *testing.T) {
+	t.Parallel()
+	g := journalGoal(t)
+	g.run(moveTo(migrate.SQLite))
+	database, aside := g.Flow.Place.Database(), filepath.Join(t.TempDir(), "aside")
+	require.NoError(t, os.Remove(database))
+	g.write(database+"-wal", []byte("its commits"))
+
+	require.NoError(t, reconcile.Move(t.Context(), g.Flow.Goal(), g.local(migrate.SQLite), aside))
+
+	assert.NoFileExists(t, database+"-wal", "the old log would be applied to the next database")
+	assert.Equal(t, "its commits", string(g.read(aside+"-wal")))
 }
 
 func TestRebuildKeepsTheDamagedDatabaseThatHasALog(t *testing.T) {

@@ -169,7 +169,8 @@ func (a *adoption) selectServerAndQuarantineLocalStores(ctx context.Context) (er
 		return err
 	}
 	for _, ref := range unused {
-		if err := atomicfile.Move(ref.Path, filepath.Join(dir, filepath.Base(ref.Path))); err != nil {
+		quarantined := filepath.Join(dir, filepath.Base(ref.Path))
+		if err := a.flow.Goal().MoveStoreFile(ref.Path, quarantined, atomicfile.Move); err != nil {
 			return err
 		}
 	}

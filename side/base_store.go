@@ -203,12 +203,17 @@ func (s baseStore) Install(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if built && acceptsWriteToRetiredStore(s.m, s.g.Place.Rel(inPlace)) {
-		if err := moveWithoutOverwrite(inPlace, s.quarantinePath("found-")); err != nil {
+	isOccupied, err := Exists(inPlace)
+	if err != nil {
+		return err
+	}
+	// A free location may still have the log of a deleted database, which SQLite would apply to this one.
+	if built && (!isOccupied || acceptsWriteToRetiredStore(s.m, s.g.Place.Rel(inPlace))) {
+		if err := s.moveStoreFile(inPlace, s.quarantinePath("found-")); err != nil {
 			return err
 		}
 	}
-	return moveWithoutOverwrite(staged, inPlace)
+	return s.moveStoreFile(staged, inPlace)
 }
 
 // Retire moves the store out of staging, or out of the default location if it was installed there.
@@ -226,7 +231,7 @@ func (s baseStore) moveTo(to Location, installed func() (bool, error)) error {
 	}
 	inPlace := s.defaultLocationRef(AccessReadOnly).Path
 	if to == Retired {
-		return moveWithoutOverwrite(inPlace, path)
+		return s.moveStoreFile(inPlace, path)
 	}
 	from, err := s.pathAt(Staged)
 	if err != nil {
@@ -249,12 +254,7 @@ func (s baseStore) moveTo(to Location, installed func() (bool, error)) error {
 	if path, err = s.chooseUnusedPath(from, path, to); err != nil {
 		return err
 	}
-	for _, suffix := range []string{"", "-wal", "-shm"} { // an interrupted copy leaves SQLite's log files behind
-		if err := moveWithoutOverwrite(from+suffix, path+suffix); err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.moveStoreFile(from, path)
 }
 
 // chooseUnusedPath returns the destination for a store that is being moved: the given path, or
@@ -310,7 +310,7 @@ func (s baseStore) MoveBack(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return moveWithoutOverwrite(path, s.defaultLocationRef(AccessReadOnly).Path)
+	return s.moveStoreFile(path, s.defaultLocationRef(AccessReadOnly).Path)
 }
 
 // CleanUp quarantines the retired source after a rollback has installed a copy of it.
@@ -322,7 +322,7 @@ func (s baseStore) CleanUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := moveWithoutOverwrite(retired, s.quarantinePath("retired-")); err != nil {
+	if err := s.moveStoreFile(retired, s.quarantinePath("retired-")); err != nil {
 		return err
 	}
 	for _, name := range []string{"retired-", "found-"} {

@@ -14,33 +14,34 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// gracePeriod is how long to wait for a LoopX command in flight. Such a command closes the database
+// gracePeriod is how long to wait for a LoopX command in flight. Such a command ends its transaction
 // and renders the state file within moments.
 const gracePeriod = 2 * time.Second
 
-// OpenDatabaseHolds returns a hold for each process that keeps the live SQLite database open for longer than
-// a LoopX command does. An open database is never moved, so such a process would prolong the
-// downtime. LoopX's own background process raises none: it closes the database once the freeze stops the agents.
+// OpenDatabaseHolds returns a hold for each process that uses the live SQLite database for longer than a LoopX command
+// does (see [system.DatabaseUsers]). The checkpoint would wait for it during the downtime. LoopX's own background
+// process raises none: its transactions end once the freeze stops the agents.
 func OpenDatabaseHolds(ctx context.Context, g *Goal, m *manifest.Manifest, live Role) (holds []hold.Hold) {
 	old, is := g.Endpoint(m, live).(sqliteStore)
 	if !is {
 		return nil
 	}
 	database := old.defaultLocationRef(AccessReadOnly).Path
-	last := system.DatabaseUsers(database)
 	ofLoopX := system.LoopXProcesses()
-	stay := slices.DeleteFunc(slices.Clone(last), func(pid int) bool { return slices.Contains(ofLoopX, pid) })
+	stay := slices.DeleteFunc(system.DatabaseUsers(database), func(pid int) bool {
+		return slices.Contains(ofLoopX, pid)
+	})
 	for until := time.Now().Add(gracePeriod); len(stay) > 0 && time.Now().Before(until); {
 		if lockfile.Pause(ctx, gracePeriod/20) != nil {
 			return nil
 		}
-		now := system.DatabaseUsers(database) // a busy system may omit a process from one listing, but not from two
-		stay = slices.DeleteFunc(stay, func(pid int) bool { return !slices.Contains(now, pid) && !slices.Contains(last, pid) })
-		last = now
+		now := system.DatabaseUsers(database)
+		stay = slices.DeleteFunc(stay, func(pid int) bool { return !slices.Contains(now, pid) })
 	}
 	for _, pid := range stay {
 		holds = append(holds, hold.Hold{Code: "database_open", Record: describeProcess(pid),
-			Detail: "another process has the SQLite database open, which would prolong the downtime", Remedy: "stop " + describeProcess(pid)})
+			Detail: "another process is using the SQLite database, which would prolong the downtime",
+			Remedy: "stop " + describeProcess(pid)})
 	}
 	return holds
 }
@@ -53,7 +54,7 @@ func describeProcess(pid int) string {
 }
 
 // explainOpenDatabase rewrites the error of a checkpoint that failed because the database is in use,
-// so that it names the processes that have the database open. It returns other errors unchanged.
+// so that it names the processes that use it. It returns other errors unchanged.
 func explainOpenDatabase(database string, err error) error {
 	var names []string
 	for _, pid := range system.DatabaseUsers(database) {
@@ -63,6 +64,6 @@ func explainOpenDatabase(database string, err error) error {
 		return err
 	}
 	refusal := *hold.AsRefusal(err)
-	refusal.Sentence = "the database is open in " + strings.Join(names, ", ")
+	refusal.Sentence = "the database is in use by " + strings.Join(names, ", ")
 	return &refusal
 }

@@ -41,7 +41,6 @@ func (s baseStore) findStoreBlockingInstall(ctx context.Context, inPlace Ref) (s
 
 // installFrom moves the target from the given path to the default location, after moving any old
 // store there aside. If the path does not exist, an interrupted run has already moved the target.
-// An old database that a process has open causes an error and is not moved.
 func (s baseStore) installFrom(ctx context.Context, from string) error {
 	if exists, err := Exists(from); err != nil || !exists {
 		return err
@@ -52,13 +51,13 @@ func (s baseStore) installFrom(ctx context.Context, from string) error {
 		return err
 	} else if exists {
 		if err := s.g.Stores.Settle(ctx, inPlace); err != nil {
-			return err
+			return explainOpenDatabase(inPlace.Path, err)
 		}
 	}
-	if err := moveWithoutOverwrite(inPlace.Path, s.displacedStorePath()); err != nil {
+	if err := s.moveStoreFile(inPlace.Path, s.displacedStorePath()); err != nil {
 		return err
 	}
-	return moveWithoutOverwrite(from, inPlace.Path)
+	return s.moveStoreFile(from, inPlace.Path)
 }
 
 // installFromQuarantine moves a quarantined target back to the default location.
@@ -84,7 +83,7 @@ func targetMayDisplaceOldStore(ctx context.Context, g *Goal, m *manifest.Manifes
 
 // restoreDisplacedStore moves the old store that the target displaced back to the default location.
 func (s baseStore) restoreDisplacedStore() error {
-	return moveWithoutOverwrite(s.displacedStorePath(), s.defaultLocationRef(AccessReadOnly).Path)
+	return s.moveStoreFile(s.displacedStorePath(), s.defaultLocationRef(AccessReadOnly).Path)
 }
 
 // IsPrefix reports whether the history of the first store is a prefix of the second store's history, or

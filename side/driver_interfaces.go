@@ -93,7 +93,7 @@ type Drivers interface {
 	// Candidate opens a store for copying into it, and creates it if needed.
 	Candidate(ctx context.Context, ref Ref) (bootstrap.Candidate, error)
 	// Settle checkpoints a SQLite database's write-ahead log, so that the database can be moved as
-	// one file.
+	// one file, with [Goal.MoveStoreFile]. Idle connections do not prevent that, except on Windows.
 	Settle(ctx context.Context, ref Ref) error
 	// Unholdable lists the parts of a commit that this kind of store cannot represent exactly.
 	Unholdable(ref Ref, row authority.Row) authority.Findings

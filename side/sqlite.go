@@ -68,7 +68,7 @@ func (s baseStore) stageRetiredCopy() (Ref, error) {
 }
 
 // Retire checkpoints the write-ahead log first, so that the one file that is moved contains every
-// commit.
+// commit. Idle connections may remain open: the fence refuses their writes.
 func (s sqliteStore) Retire(ctx context.Context, to Location) error {
 	isOurs := to == Retired
 	if !isOurs && !s.binding.Elsewhere {
@@ -80,7 +80,11 @@ func (s sqliteStore) Retire(ctx context.Context, to Location) error {
 	inPlace := s.defaultLocationRef(AccessWrite)
 	if exists, err := Exists(inPlace.Path); err != nil {
 		return err
-	} else if isOurs && exists {
+	} else if !exists { // an interrupted run may have moved only the database
+		if _, err := removeIndexAndEmptyLog(inPlace.Path); err != nil {
+			return err
+		}
+	} else if isOurs {
 		if err := s.g.Stores.Settle(ctx, inPlace); err != nil && (to == Retired || !diagnosis.IsDamaged(err)) { // a damaged database moves with its log
 			return explainOpenDatabase(inPlace.Path, err)
 		}

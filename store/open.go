@@ -292,9 +292,9 @@ func (o Opener) Measure(ref side.Ref, size int64, end authority.Applied, newest 
 	return measure, nil
 }
 
-// Settle checkpoints a SQLite database and removes its write-ahead log, so that it is a single file that can be
-// moved. Other stores need nothing. If another process has the database open, the error is
-// authority.ReasonWriteUnavailable.
+// Settle checkpoints a SQLite database and empties its write-ahead log, so that its file has every commit and can be
+// moved. Other stores need nothing. If another process has a transaction open, or on Windows any connection, the error
+// is authority.ReasonWriteUnavailable.
 func (o Opener) Settle(ctx context.Context, ref side.Ref) (err error) {
 	if ref.Kind != authority.KindSQLite {
 		return nil
@@ -310,7 +310,7 @@ func (o Opener) Settle(ctx context.Context, ref side.Ref) (err error) {
 	if err != nil {
 		return err
 	}
-	return errors.Join(database.Seal(ctx), database.Close())
+	return errors.Join(database.Settle(ctx), database.Close())
 }
 
 func (o Opener) readIdentity(ctx context.Context, ref side.Ref) (authority.Identity, error) {

@@ -57,15 +57,12 @@ func Touch(file uintptr, to time.Time) error {
 	return os.NewSyscallError("futimes", unix.Futimes(int(file), []unix.Timeval{at, at}))
 }
 
-// DatabaseUsers lists other processes that have an SQLite database open in WAL mode. 0 stands for a
-// process whose id is unknown. Without the kernel's list of locks it finds at most one.
-func DatabaseUsers(database string) []int {
+// DatabaseUsers lists other processes that keep an SQLite database in WAL mode from being checkpointed and moved: those
+// with an open transaction. 0 stands for a process whose id is unknown. Of readers that share a snapshot it finds one.
+func DatabaseUsers(database string) (pids []int) {
 	index, err := os.Stat(database + "-shm")
 	if err != nil {
 		return nil
-	}
-	if pids := sharedLockHolders(index); len(pids) > 0 {
-		return slices.DeleteFunc(pids, func(pid int) bool { return pid == os.Getpid() })
 	}
 	walIndexes.Lock()
 	defer walIndexes.Unlock()
@@ -73,12 +70,36 @@ func DatabaseUsers(database string) []int {
 	if err != nil {
 		return nil
 	}
-	const connected = 128 // each connection shares a lock on this byte (UNIX_SHM_DMS)
-	lock := unix.Flock_t{Type: unix.F_WRLCK, Start: connected, Len: 1}
-	if unix.FcntlFlock(file.Fd(), unix.F_GETLK, &lock) != nil || lock.Type == unix.F_UNLCK {
-		return nil
+	const firstLock, locks = 120, 8 // one byte each for writing, checkpoints, recovery and five snapshots
+	for i := range int64(locks) {
+		if pid, isLocked := findRangeLock(file, firstLock+i, 1); isLocked && !slices.Contains(pids, pid) {
+			pids = append(pids, pid)
+		}
 	}
-	return []int{max(int(lock.Pid), 0)}
+	return pids
+}
+
+// DatabaseIsOpen reports whether another process has a connection to an SQLite database in WAL mode, even if the file
+// was renamed since. This process must have none, because closing the file would drop that connection's locks.
+func DatabaseIsOpen(database string) bool {
+	file, err := Open(database)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = file.Close() }() // the file was only examined
+	// Each connection keeps SQLite's SHARED lock. One that is closing may hold any of the other lock bytes.
+	const pendingByte, lockBytes = 1 << 30, 512
+	_, isLocked := findRangeLock(file, pendingByte, lockBytes)
+	return isLocked
+}
+
+// findRangeLock looks for another process's POSIX lock on a range of bytes. pid is 0 if the owner is unknown.
+func findRangeLock(file *os.File, start, length int64) (pid int, isLocked bool) {
+	lock := unix.Flock_t{Type: unix.F_WRLCK, Start: start, Len: length}
+	if unix.FcntlFlock(file.Fd(), unix.F_GETLK, &lock) != nil || lock.Type == unix.F_UNLCK {
+		return 0, false
+	}
+	return max(int(lock.Pid), 0), true
 }
 
 // walIndexes holds the -shm files that were opened. They stay open until they are deleted, because closing a

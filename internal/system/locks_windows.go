@@ -72,3 +72,6 @@ func DatabaseUsers(database string) []int {
 	}
 	return nil
 }
+
+// DatabaseIsOpen returns false: Windows does not rename a database that is open, so no connection outlives a move.
+func DatabaseIsOpen(string) bool { return false }

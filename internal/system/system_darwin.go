@@ -46,8 +46,6 @@ func Network(path string) (string, error) {
 	return unix.ByteSliceToString(stat.Fstypename[:]), nil
 }
 
-func sharedLockHolders(fs.FileInfo) []int { return nil }
-
 // Name returns the command name of a process, or "" if the process does not exist.
 func Name(pid int) string {
 	info, err := unix.SysctlKinfoProc("kern.proc.pid", pid)

@@ -85,10 +85,6 @@ func LockHolder(info fs.FileInfo) int {
 	return 0
 }
 
-// sharedLockHolders returns the processes that hold a shared POSIX lock on a file, or nil if they are unknown.
-// Every process that has an SQLite database open in WAL mode holds such a lock on its -shm file.
-func sharedLockHolders(info fs.FileInfo) []int { return lockHolders(info, "POSIX", "READ") }
-
 func lockHolders(info fs.FileInfo, family, mode string) (pids []int) {
 	file, ok := Of(info)
 	if !ok {

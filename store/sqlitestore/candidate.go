@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"time"
 	"unicode/utf8"
 
@@ -234,18 +235,24 @@ func (c *Candidate) Seal(ctx context.Context) error {
 	return wrapErrorFor(verbLoad, c.options.GoalID, c.seal(ctx), writeFailure)
 }
 
+// Settle is Seal for a database to which other processes may keep idle connections. Their log, now empty, and its
+// index then remain. On Windows it is the same as Seal, because an open file cannot be moved there.
+func (c *Candidate) Settle(ctx context.Context) error {
+	if runtime.GOOS == "windows" {
+		return c.Seal(ctx)
+	}
+	err := c.checkpointAndClose(ctx)
+	if err == nil {
+		err = syncFile(c.options.Path)
+	}
+	return wrapErrorFor(verbLoad, c.options.GoalID, err, writeFailure)
+}
+
 func (c *Candidate) seal(ctx context.Context) error {
 	if c.sealed {
 		return nil
 	}
-	if err := c.flush(ctx); err != nil {
-		return err
-	}
-	c.stopPipeline()
-	err := faultio.Commit("candidate checkpoint", c.session.truncateWAL)
-	err = errors.Join(err, c.session.close())
-	c.session = nil
-	if err != nil {
+	if err := c.checkpointAndClose(ctx); err != nil {
 		return err
 	}
 	for _, suffix := range []string{"-wal", "-shm", "-journal"} {
@@ -262,6 +269,17 @@ func (c *Candidate) seal(ctx context.Context) error {
 	}
 	c.sealed = true
 	return nil
+}
+
+func (c *Candidate) checkpointAndClose(ctx context.Context) error {
+	if err := c.flush(ctx); err != nil {
+		return err
+	}
+	c.stopPipeline()
+	err := faultio.Commit("candidate checkpoint", c.session.truncateWAL)
+	err = errors.Join(err, c.session.close())
+	c.session = nil
+	return err
 }
 
 func stillOpenError(detail string) *refusal {

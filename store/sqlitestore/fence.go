@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 )
@@ -43,7 +44,32 @@ func (s *Store) EngageFence(ctx context.Context, fenceID string, expected author
 	if err == nil {
 		err = s.withWriteTransaction(ctx, "engage fence", func(in *session) error { return in.engageFence(ctx, fenceID, expected) })
 	}
+	if err == nil {
+		s.tryToEmptyLog()
+	}
 	return s.wrapError("fence", err, writeFailure)
+}
+
+// tryToEmptyLog checkpoints the log, which closing does not do while another process keeps a connection. Otherwise
+// each read in mode Untouched would copy the whole database during the downtime. A failure costs only that time.
+func (s *Store) tryToEmptyLog() {
+	const waitForReaders = 250 * time.Millisecond
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.writer == nil {
+		return
+	}
+	if s.writer.setBusyTimeout(min(waitForReaders, s.options.BusyWait)) == nil {
+		_ = s.writer.truncateWAL()
+	}
+	if s.writer.setBusyTimeout(s.options.BusyWait) != nil {
+		_ = s.closeConnections() // the next call reopens the database
+	}
+}
+
+func (s *session) setBusyTimeout(wait time.Duration) error {
+	_, err := s.conn.ExecContext(context.Background(), fmt.Sprintf("PRAGMA busy_timeout = %d", wait.Milliseconds()))
+	return err
 }
 
 func (s *session) engageFence(ctx context.Context, fenceID string, expected authority.Applied) error {

@@ -3,8 +3,11 @@ package sqlitestore
 import (
 	"context"
 	"errors"
+	"os"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
 )
@@ -96,4 +99,21 @@ func TestFenceStopsEveryStatement(t *testing.T) {
 	if _, err := s.Audit(ctx, nil, nil); !errors.Is(err, authority.ErrFailed) {
 		t.Errorf("audit of half a fence: %v", err)
 	}
+}
+
+// With a log, every later read of the fenced store would first copy the whole database.
+func TestFenceEmptiesTheLogBesideAnIdleConnection(t *testing.T) {
+	path := databaseOf(t, "sqlite-v2-small", goalSmall)
+	idle := openStore(t, Options{Path: path, GoalID: goalSmall, Mode: Live})
+	requireHead(t, idle, 12)
+	s := openStore(t, Options{Path: path, GoalID: goalSmall, Mode: ReadWrite})
+	head := authority.Applied{Cursor: 12, Revision: revisionAt(identitySmall, 12)}
+
+	require.NoError(t, s.EngageFence(t.Context(), "fence-1", head))
+	require.NoError(t, s.Close())
+
+	log, err := os.Stat(path + "-wal")
+	require.NoError(t, err)
+	require.Zero(t, log.Size(), "the log has content")
+	requireFence(t, idle, "fence-1")
 }

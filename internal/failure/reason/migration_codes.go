@@ -103,7 +103,7 @@ func init() {
 			"Fewer operations were compared than required.",
 			"Keep following, then compare again."),
 		hold("database_open",
-			"A process keeps the SQLite database open.",
+			"A process keeps a transaction open in the SQLite database. On Windows, any connection counts.",
 			"Stop that process.").transient().recheckedByFleet(),
 		acceptableHold("consumer_behind",
 			"The state file does not show the newest commits.",

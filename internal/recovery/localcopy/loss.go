@@ -165,7 +165,7 @@ func (k *keeper) setFileAside(ctx context.Context) error {
 		return err
 	}
 	path := filepath.Join(folder, name)
-	if err := atomicfile.Move(k.File, path); err != nil {
+	if err := c.g.MoveStoreFile(k.File, path, atomicfile.Move); err != nil {
 		return err
 	}
 	k.machine.Log(k.ID + ": the commits after cursor " + k.loss.shared.String() + " were given up, and stay in " + path)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io/fs"
 	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/authority"
@@ -160,28 +159,38 @@ func Move(ctx context.Context, g *side.Goal, from side.Ref, to string) error {
 	return moveOrCopyStore(ctx, g, from, to, atomicfile.Move)
 }
 
-// moveOrCopyStore checkpoints a store and then moves or copies its file with transfer. A damaged database cannot be
-// checkpointed, so its write-ahead log is moved along with it.
+// moveOrCopyStore checkpoints a store and then moves or copies its file with transfer. A damaged or deleted database
+// cannot be checkpointed. Its write-ahead log is moved too, or SQLite would apply it to the next database.
 func moveOrCopyStore(ctx context.Context, g *side.Goal, from side.Ref, to string, transfer func(from, to string) error) error {
-	if there, err := side.Exists(from.Path); err != nil || !there {
+	there, err := side.Exists(from.Path)
+	if err == nil && there {
+		err = settleUnlessDamaged(ctx, g, from)
+	}
+	if err != nil {
 		return err
 	}
-	from.Access = side.AccessWrite
-	unsettled := g.Stores.Settle(ctx, from)
-	// A database whose metadata is damaged is not recognised as LoopX's.
-	if _, reason := authority.ReasonOf(unsettled); unsettled != nil && !diagnosis.IsDamagedWhileFrozen(unsettled) && reason != authority.ReasonForeignStore && !isEmptyFile(from) {
-		return unsettled
-	}
-	if err := atomicfile.MkdirAll(filepath.Dir(to), 0o700); err != nil {
-		return err
-	}
-	if err := transfer(from.Path, to); err != nil || unsettled == nil {
-		return err
-	}
-	for _, suffix := range []string{"-wal", "-shm"} {
-		if err := atomicfile.Move(from.Path+suffix, to+suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	return g.MoveStoreFile(from.Path, to, func(path, to string) error {
+		isLog := path != from.Path
+		if !isLog && !there {
+			return nil
+		}
+		if err := atomicfile.MkdirAll(filepath.Dir(to), 0o700); err != nil {
 			return err
 		}
+		if isLog {
+			return atomicfile.Move(path, to)
+		}
+		return transfer(path, to)
+	})
+}
+
+func settleUnlessDamaged(ctx context.Context, g *side.Goal, store side.Ref) error {
+	store.Access = side.AccessWrite
+	err := g.Stores.Settle(ctx, store)
+	_, reason := authority.ReasonOf(err)
+	isUnrecognised := reason == authority.ReasonForeignStore // its metadata is damaged
+	if err == nil || diagnosis.IsDamagedWhileFrozen(err) || isUnrecognised || isEmptyFile(store) {
+		return nil
 	}
-	return nil
+	return err
 }

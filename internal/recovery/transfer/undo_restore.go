@@ -137,20 +137,33 @@ func (in installation) undo(ctx context.Context) (left []cutover.Note, err error
 }
 
 func (in installation) undoStore(ctx context.Context) error {
-	place := in.f.Place
-	if in.isNewStoreInPlace(ctx) && moveIfExists(place.Database(), stagedStore(in.stage, "").Path) != nil { // move it back to the stage, where resume can use it
-		if err := removeIfExists(place.Database()); err != nil {
+	g, database := in.f.Goal(), in.f.Place.Database()
+	staged := stagedStore(in.stage, "").Path // resume can use the new store there
+	if in.isNewStoreInPlace(ctx) && g.MoveStoreFile(database, staged, moveIfExists) != nil {
+		if err := removeIfExists(database); err != nil {
 			return err
 		}
 	}
-	for _, old := range storeFiles(place) {
-		if kept := in.quarantinePath(filepath.Base(old)); moveIfExists(kept, old) != nil {
-			if err := atomicfile.Copy(kept, old); err != nil {
-				return err
-			}
+	if err := g.MoveStoreFile(in.quarantinePath(filepath.Base(database)), database, moveOrCopyBack); err != nil {
+		return err
+	}
+	for _, old := range storeFiles(in.f.Place) {
+		if old == database {
+			continue
+		}
+		if err := moveOrCopyBack(in.quarantinePath(filepath.Base(old)), old); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// moveOrCopyBack puts back a quarantined file, if it exists. It copies one that cannot be moved.
+func moveOrCopyBack(kept, old string) error {
+	if moveIfExists(kept, old) == nil {
+		return nil
+	}
+	return atomicfile.Copy(kept, old)
 }
 
 // putBackFile restores a file from the quarantine, or removes one that the restore has added. If somebody has

@@ -22,6 +22,28 @@ func Copy(from, to string) error {
 	return errors.Join(err, source.Close())
 }
 
+// ReplaceWithCopy replaces a file with a copy that has the same mode and owner. Whoever has the file open keeps the
+// original, which no longer has a name.
+func ReplaceWithCopy(path string) (err error) {
+	original, err := system.Open(path)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, original.Close()) }()
+	info, err := original.Stat()
+	if err != nil {
+		return err
+	}
+	return replace(path, info.Mode().Perm(), func(file *faultio.File) error {
+		if err := copyAttributes(info, file); err != nil {
+			return err
+		}
+		const chunk = 1 << 20
+		_, err := io.CopyBuffer(file, io.LimitReader(original, info.Size()), make([]byte, chunk))
+		return err
+	})
+}
+
 // CopyScratch creates a disposable copy of a file. It is neither atomic nor synced.
 func CopyScratch(from, to string, perm os.FileMode) (err error) {
 	source, err := system.Open(from)

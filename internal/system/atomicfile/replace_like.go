@@ -27,25 +27,33 @@ func ReplaceUnsettled(path string, old fs.FileInfo, data []byte) error {
 
 func writeWithAttributes(old fs.FileInfo, data []byte) func(*faultio.File) error {
 	return func(file *faultio.File) error {
-		made, err := file.Stat()
-		if err != nil {
+		if err := copyAttributes(old, file); err != nil {
 			return err
 		}
-		mode := old.Mode().Perm()
-		was, known := system.Of(old)
-		if is, _ := system.Of(made); known && (is.UID != was.UID || is.GID != was.GID) {
-			if err := os.Lchown(file.Name(), was.UID, was.GID); errors.Is(err, fs.ErrPermission) || system.Unsupported(err) {
-				mode |= made.Mode().Perm()
-			} else if err != nil {
-				return err
-			}
-		}
-		if known && mode != made.Mode().Perm() {
-			if err := file.Chmod(mode); err != nil && !system.Unsupported(err) {
-				return err
-			}
-		}
-		_, err = file.Write(data)
+		_, err := file.Write(data)
 		return err
 	}
+}
+
+func copyAttributes(old fs.FileInfo, file *faultio.File) error {
+	made, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	mode := old.Mode().Perm()
+	was, known := system.Of(old)
+	if is, _ := system.Of(made); known && (is.UID != was.UID || is.GID != was.GID) {
+		err := os.Lchown(file.Name(), was.UID, was.GID)
+		if errors.Is(err, fs.ErrPermission) || system.Unsupported(err) {
+			mode |= made.Mode().Perm()
+		} else if err != nil {
+			return err
+		}
+	}
+	if known && mode != made.Mode().Perm() {
+		if err := file.Chmod(mode); err != nil && !system.Unsupported(err) {
+			return err
+		}
+	}
+	return nil
 }

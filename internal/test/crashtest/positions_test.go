@@ -199,6 +199,10 @@ func reader(o *operator) {
 	if err := reading.QueryRow("select count(*) from commits").Scan(&rows); err != nil {
 		o.t.Fatal(err)
 	}
+	// A reader blocks a checkpoint only if the log has a later write. This one changes no value.
+	if _, err := db.Exec("PRAGMA user_version = 2"); err != nil {
+		o.t.Fatal(err)
+	}
 	o.meet = sync.OnceFunc(func() {
 		if err := errors.Join(reading.Rollback(), db.Close()); err != nil {
 			o.t.Error(err)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -92,7 +93,7 @@ func TestPlatformFindsWhoUsesAGoal(t *testing.T) {
 	findsUsers(journalGoal(t, "g"))
 }
 
-// findsUsers checks that a running command and an open database are noticed.
+// findsUsers checks that a running command and an open transaction are noticed.
 func findsUsers(g goal) {
 	stall := g.gate(selector, 2)
 	command := stall.command(g.preview(g.cutover()...)...)
@@ -102,9 +103,16 @@ func findsUsers(g goal) {
 
 	db, err := sql.Open("sqlite", g.find("runtime/authority/sqlite-v0/*.sqlite"))
 	require.NoError(g.T, err)
-	require.NoError(g.T, db.QueryRow("SELECT count(*) FROM commits").Scan(new(int)))
+	defer db.Close()
+	reading, err := db.Begin()
+	require.NoError(g.T, err)
+	require.NoError(g.T, reading.QueryRow("SELECT count(*) FROM commits").Scan(new(int)))
 	g.expect(g.run("rollback"), 3, "database_open")
-	require.NoError(g.T, db.Close())
+	require.NoError(g.T, reading.Rollback())
+	if runtime.GOOS == "windows" { // elsewhere the database moves beside an idle connection
+		g.expect(g.run("rollback"), 3, "database_open")
+		require.NoError(g.T, db.Close())
+	}
 	g.previewAndExecute(g.rollback()...)
 }
 

@@ -53,6 +53,7 @@ open_database() {
     in_background python3 -c '
 import os, sqlite3, sys, time
 database = sqlite3.connect(sys.argv[1])
+database.execute("BEGIN")
 database.execute("SELECT * FROM head").fetchall()
 open(sys.argv[2] + ".reached", "w")
 while not os.path.exists(sys.argv[2]): time.sleep(0.02)' $SQLITE ~/gate
