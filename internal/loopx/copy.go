@@ -2,6 +2,7 @@ package loopx
 
 import (
 	"encoding/json"
+	"maps"
 	"path/filepath"
 	"slices"
 
@@ -20,6 +21,8 @@ type Copy struct {
 	Place     authority.Place
 	EventLogs map[string]string // by registry key
 	Agents    []string          // registered in addition to the Goal's own
+	// Settings are further keys of the copy's registry entry.
+	Settings map[string]any
 }
 
 // StateFile is where the copy's registry expects the Markdown file.
@@ -67,6 +70,7 @@ func (c Copy) buildRegistry(source []byte) ([]byte, error) {
 	if json.Unmarshal(original.Get("adapter"), &adapter) == nil {
 		entry["adapter"] = adapter
 	}
+	maps.Copy(entry, c.Settings)
 	for key, path := range c.EventLogs {
 		entry[key] = path
 	}

@@ -96,6 +96,8 @@ func createProject(dir string, place authority.Place) (loopx.Goal, error) {
 		"coordination": fields{"todo_lifecycle_authority": grants},
 	}
 	project := loopx.Copy{Project: dir, Place: place, Agents: []string{check.Agent, Peer, editor, overseer}}
+	// If the folder lies in a git repository, LoopX would give even a gated agent a turn to make itself a worktree.
+	project.Settings = fields{"workspace_guard_policy": fields{"peer_independent_worktree_required": false}}
 	goal, err := project.Register(encode(fields{"goals": []fields{entry}}))
 	if err != nil {
 		return goal, err

@@ -93,6 +93,18 @@ func TestProbesFindIgnoredRulesOfTurns_Slow(t *testing.T) {
 	}
 }
 
+// This LoopX wants a worktree for any work in a repository, as 2.4.10 does.
+func TestTurnsPassOnACopyInAGitRepository_Slow(t *testing.T) {
+	t.Parallel()
+	const isWrite = "return action_kind in PEER_WRITE_ACTION_KINDS"
+	c, aboveCopies := newCheckout(t), filepath.Dir(t.TempDir())
+	c.plant(t, fault("", "all work writes", "", isWrite, "return True").in("../agents/workspace_guard.py"))
+	const makesRepository = `cd "$0" && git init -q && git remote add origin https://example.org/one.git`
+	testHost(t).Run("sh", "-c", makesRepository, aboveCopies).Want(t, 0)
+
+	assert.Empty(t, runStrictChecks(t, c.program, "quota should-run"))
+}
+
 // Only a strict rehearsal has a rule for capabilities.
 func TestAdviceOfAFaultyLoopXIsBlamedOnIt_Slow(t *testing.T) {
 	t.Parallel()
