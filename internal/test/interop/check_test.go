@@ -146,28 +146,27 @@ func openToAll(t *testing.T, path string) bool {
 	return info.Mode()&0o001 != 0 && (path == "/" || openToAll(t, filepath.Dir(path)))
 }
 
-// The releases after 2.1.1 are not published. This one is 2.1.1 under another
-// number, with the registry key that LoopX 2.4 describes.
+// The unknown release is the newest one under another number, with the registry key of LoopX 2.4.
 func TestUnknownReleaseIsTriedOnACopy_Slow(t *testing.T) {
 	t.Parallel()
 	d := installedFixture(t, promotedV0, newest)
 	d.rewrite(d.registry(), `"status": "active",`, `"status": "active", "activation": {"schema_version": "loopx_goal_activation_v1", "state": "active"},`)
-	d.wrap(posesAs("2.4.0") + `case "$*" in */sqlite/*task-lease*) echo '{"ok":false,"error_code":"lease_schema_retired","error":"no such lease"}'; exit 1; esac; exec "$real" "$@"`)
-	d.refuses(cutoverTo("sqlite:"), "loopx_trial_failed", "task-lease acquire answered lease_schema_retired: no such lease; LoopX 2.1.1 is tested and can read")
+	d.wrap(posesAs("9.0.0") + `case "$*" in */sqlite/*task-lease*) echo '{"ok":false,"error_code":"lease_schema_retired","error":"no such lease"}'; exit 1; esac; exec "$real" "$@"`)
+	d.refuses(cutoverTo("sqlite:"), "loopx_trial_failed", "task-lease acquire answered lease_schema_retired: no such lease; LoopX 2.4.10 is tested and can read")
 
 	d.install(newest)
-	d.wrap(posesAs("2.4.0") + `exec "$real" "$@"`)
+	d.wrap(posesAs("9.0.0") + `exec "$real" "$@"`)
 	before := fixture.TreeHash(t, d.root)
 	preview := d.migrate(cutoverTo("sqlite:")...).OK(t)
 	wantLoopXReport(t, preview, "compatible", "worked on a disposable copy")
 	fixture.Unchanged(t, d.root, before)
 	if fixture.Long() {
-		wantLoopXReport(t, d.run(preview.Next(t)...).OK(t), "checked", "2.4.0")
+		wantLoopXReport(t, d.run(preview.Next(t)...).OK(t), "checked", "9.0.0")
 		wantLoopXReport(t, d.migrate("rollback").OK(t), "compatible", "worked on a disposable copy")
 	}
 
-	files := installedMarkdownGoal(t, newest)
-	files.wrap(posesAs("2.2.0") + `case "$*" in *loopx-source*|*loopx-legacy*|*loopx-back*) echo '{"ok":false}'; exit 1; esac; exec "$real" "$@"`)
+	files := installedMarkdownGoal(t, packaged)
+	files.wrap(posesAs("2.2.1") + `case "$*" in *loopx-source*|*loopx-legacy*|*loopx-back*) echo '{"ok":false}'; exit 1; esac; exec "$real" "$@"`)
 	wantLoopXReport(t, files.migrate(cutoverTo("sqlite:", "--writers-stopped", "--handoff-mode", "soft_claim")...).OK(t), "compatible", "worked on a disposable copy")
 	if fixture.Long() {
 		files.rehearses().OK(t) // although this release refuses every copy in the Markdown files

@@ -27,7 +27,7 @@ func (j *journey) exportToMarkdown() {
 	for _, falseAlarm := range []string{"state_file_edited", "capture_", "lease_files_written"} {
 		assert.NotContains(j.T, j.lastHeld.Text, falseAlarm)
 	}
-	if j.underExec == nil && j.judgeRelease == newest {
+	if j.underExec == nil && j.judgeRelease == packaged {
 		j.install("1.4.2", earlier("1.4.2"))
 	}
 	before := j.readAgenda()
@@ -36,8 +36,8 @@ func (j *journey) exportToMarkdown() {
 	j.install(j.judgeRelease, j.judge) // the plan was made with it
 	j.RunJSON(execute...).OK(j.T)
 	j.underExec = nil
-	if release > newest {
-		release, path = newest, installed.loopx // later releases cannot read Markdown
+	if release > packaged {
+		release, path = packaged, earlier(packaged) // later releases cannot read Markdown
 	}
 	j.install(release, path)
 	after := j.readAgenda()

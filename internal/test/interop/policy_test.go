@@ -74,7 +74,7 @@ func TestGoalWithAcceptanceChecks_Slow(t *testing.T) {
 	t.Parallel()
 	d := newInstalledGoal(t, newest)
 	trace := d.requireAcceptance()
-	d.wrap(posesAs("2.4.1") + `exec "$real" "$@"`)
+	d.wrap(posesAs("9.0.0") + `exec "$real" "$@"`)
 	preview := d.migrate(cutoverTo("file:")...).OK(t)
 	wantLoopXReport(t, preview, "compatible", "worked on a disposable copy")
 	for _, a := range []clitest.Result{preview, newHost(d.goal, newSharedServer(t, "v0")).followsThePage()} {

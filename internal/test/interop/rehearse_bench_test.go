@@ -185,7 +185,7 @@ func BenchmarkInteropRehearsalLauncher(b *testing.B) {
 		cmd.Env = append(cmd.Env, env...)
 		return measureProcessTree(b, cmd).Seconds()
 	}
-	launcher := newCheckout(b).addLauncher(b, filepath.Join(environmentOf(newest), "bin", "python"))
+	launcher := newCheckout(b).addLauncher(b, filepath.Join(environmentOf(packaged), "bin", "python"))
 	var packaged, launched, strict float64
 	for b.Loop() {
 		packaged += measure(installed.loopx)

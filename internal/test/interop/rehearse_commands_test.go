@@ -168,7 +168,7 @@ var blindCommandFaults = []commandFault{
 
 // sideEffectsOfLaterReleases imitate what LoopX 2.2 to 2.4 are known to do, and a field that it might add.
 var sideEffectsOfLaterReleases = []storeFault{
-	fault("", "a later release", "", `"`+newest+`"`, `"2.4.1"`).in("../../__init__.py"),
+	fault("", "a later release", "", `"`+packaged+`"`, `"2.4.1"`).in("../../__init__.py"),
 	fault("", "a claim extends the lease", "", `...(leaseChanged && lease !== null`+"\n", `...(
 		projection.leases.has(input.todo_id) ? [{kind: "lease_upsert" as const,
 		lease: {...projection.leases.get(input.todo_id), expires_at: "2099-01-01T00:00:00Z"}}] :
@@ -211,21 +211,21 @@ func findsCommandFaults(t *testing.T, d *installedGoal, faults []commandFault) {
 
 func TestRehearsalFindsFaultsInLoopXCommands(t *testing.T) {
 	t.Parallel()
-	findsCommandFaults(t, newInstalledGoal(t, newest), commandFaults[0])
+	findsCommandFaults(t, newInstalledGoal(t, packaged), commandFaults[0])
 }
 
 func TestRehearsalFindsCommandsThatHarmValues(t *testing.T) {
 	t.Parallel()
-	findsCommandFaults(t, newInstalledGoal(t, newest), valueFaults)
+	findsCommandFaults(t, newInstalledGoal(t, packaged), valueFaults)
 }
 
 func TestRehearsalFindsFaultsInLoopXCommands_Slow(t *testing.T) {
 	t.Parallel()
 	for i, faults := range commandFaults {
 		if i > 0 {
-			t.Run(newest, func(t *testing.T) {
+			t.Run(packaged, func(t *testing.T) {
 				t.Parallel()
-				findsCommandFaults(t, newInstalledGoal(t, newest), faults)
+				findsCommandFaults(t, newInstalledGoal(t, packaged), faults)
 			})
 		}
 		t.Run("1.4.2", func(t *testing.T) {
@@ -234,7 +234,7 @@ func TestRehearsalFindsFaultsInLoopXCommands_Slow(t *testing.T) {
 			findsCommandFaults(t, newInstalledGoal(t, "1.4.2"), slices.DeleteFunc(slices.Clone(faults), isNotRun))
 		})
 	}
-	for _, release := range []string{newest, "1.4.2"} {
+	for _, release := range []string{packaged, "1.4.2"} {
 		t.Run("blind in "+release, func(t *testing.T) {
 			t.Parallel()
 			findsCommandFaults(t, newInstalledGoal(t, release), blindCommandFaults)
@@ -314,7 +314,7 @@ func TestUnfinishedArchiveIsNotedAndItsRemedyWorksAfterTheMove_Slow(t *testing.T
 	archive := func(role string) []string {
 		return []string{"todo", "archive-completed", "--role", role, "--max-active-done", "0", "--execute"}
 	}
-	d, c := newInstalledGoal(t, newest), newCheckout(t)
+	d, c := newInstalledGoal(t, packaged), newCheckout(t)
 	c.plant(t, fault("", "it ends before its last step", "", `and response.get("moved_count", 0) > 0`, `and False`).
 		in("../todos/provider_terminal_lifecycle.py"))
 	d.works("sqlite_v0")
@@ -342,7 +342,7 @@ func TestStrictRehearsalFailsIfEveryStoreRefusesACommand_Slow(t *testing.T) {
 	c.plant(t, fault("", "no transfer", "", `command.new_idempotency_key === command.idempotency_key`, `true`).
 		in(leaseRules))
 
-	a, report := newInstalledGoal(t, newest).rehearsesWith(t, c.program, "file", "--strict")
+	a, report := newInstalledGoal(t, packaged).rehearsesWith(t, c.program, "file", "--strict")
 
 	a.Want(t, 3, "rehearsal_incomplete", "task-lease transfer on arm sqlite", "idempotency_key_reuse")
 	assert.Equal(t, evidence.Passed, report.Result, "the stored result depends on the flag")

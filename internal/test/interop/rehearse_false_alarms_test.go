@@ -180,7 +180,7 @@ func TestRehearsalWithTheLauncherOfACheckout_Slow(t *testing.T) {
 	t.Parallel()
 	c, owner := newCheckout(t), ownerOfCase(t, "152-short-heading-in-a-rehearsal")
 	rehearses := rehearsesCase + " --loopx " + c.addLauncher(t, "false")
-	owner.Env = append(owner.Env, "LOOPX_PYTHON="+filepath.Join(environmentOf(newest), "bin", "python"))
+	owner.Env = append(owner.Env, "LOOPX_PYTHON="+filepath.Join(environmentOf(packaged), "bin", "python"))
 
 	owner.Expect(rehearses, 0, "by LoopX and")
 

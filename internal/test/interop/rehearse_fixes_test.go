@@ -72,15 +72,15 @@ func TestRehearsalMissesAFaultBetweenTwoStatements_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCheckout(t)
 	c.plant(t, readsWithoutSnapshot)
-	a, _ := newInstalledGoal(t, newest).rehearsesWith(t, c.program, "postgresql")
+	a, _ := newInstalledGoal(t, packaged).rehearsesWith(t, c.program, "postgresql")
 	a.OK(t)
 }
 
 // Both local stores of a later release answer a retry as LoopX 1.2.0 did. The adapter sets a column that its schema lacks.
 func TestRehearsalShowsAWeaknessThatReturnsAndTheServersError_Slow(t *testing.T) {
 	t.Parallel()
-	d, c := newInstalledGoal(t, newest), newCheckout(t)
-	c.plant(t, fault("", "a later release", "", `"`+newest+`"`, `"2.4.1"`).in("../../__init__.py"))
+	d, c := newInstalledGoal(t, packaged), newCheckout(t)
+	c.plant(t, fault("", "a later release", "", `"`+packaged+`"`, `"2.4.1"`).in("../../__init__.py"))
 	c.plant(t, fault("sqlite", "no replay", "", `if (replayResult) {`, `if (false) {`))
 	c.plant(t, fault("file", "no replay", "", `if (canonicalAuthorityBytes(intendedBody)`, `if (false && canonicalAuthorityBytes(intendedBody)`))
 	c.plant(t, fault("postgresql", "no such column", "", "updated_at = transaction_timestamp()", "updated_by = current_user"))

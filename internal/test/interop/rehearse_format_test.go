@@ -26,7 +26,7 @@ const exportsSchemaV0 = `export const POSTGRESQL_SCHEMA_VERSION = "loopx_postgre
 
 func TestStoreCodeForV1IsNotCheckedOnAServerOfV0_Slow(t *testing.T) {
 	t.Parallel()
-	d, c, s := newInstalledGoal(t, newest), newCheckout(t), newSharedServer(t, "v0")
+	d, c, s := newInstalledGoal(t, packaged), newCheckout(t), newSharedServer(t, "v0")
 	namesBothFormats := strings.Replace(exportsSchemaV0, "_v0", "_v1", 1) + " // " + exportsSchemaV0
 	c.plant(t, fault("postgresql", "format v1", "", exportsSchemaV0, namesBothFormats))
 
@@ -38,7 +38,7 @@ func TestStoreCodeForV1IsNotCheckedOnAServerOfV0_Slow(t *testing.T) {
 
 func TestOnlyStoreCodeForV1MayAnswerAScanAtTheHeadUnread_Slow(t *testing.T) {
 	t.Parallel()
-	d, c := newInstalledGoal(t, newest), newCheckout(t)
+	d, c := newInstalledGoal(t, packaged), newCheckout(t)
 	const checksRange = "if (range) return range;"
 	const readsNoRow = "if (afterCursor === snapshot?.cursor) return scan.page([], snapshot);"
 	c.plant(t, fault("postgresql", "no row is read", "", checksRange, checksRange+readsNoRow))

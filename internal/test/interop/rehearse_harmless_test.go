@@ -55,7 +55,7 @@ func TestRehearsalPassesHarmlessChanges(t *testing.T) {
 	for _, change := range sideEffectsOfLaterReleases {
 		c.plant(t, change)
 	}
-	a, report := newInstalledGoal(t, newest).rehearsesWith(t, c.program, "file,postgresql", "--strict")
+	a, report := newInstalledGoal(t, packaged).rehearsesWith(t, c.program, "file,postgresql", "--strict")
 	for _, note := range []string{"also took the lease", "also archived finished Todos", "changed lease.heartbeat"} {
 		if !strings.Contains(a.Text, note) {
 			t.Errorf("the result has no note %q", note)
@@ -94,7 +94,7 @@ func TestRehearsalPassesWithTheImitationOfALaterRelease_Slow(t *testing.T) {
 
 func TestRehearsalInstallsNothingInAGivenServer_Slow(t *testing.T) {
 	t.Parallel()
-	d, c, s := newInstalledGoal(t, newest), newCheckout(t), newSharedServer(t, "v0")
+	d, c, s := newInstalledGoal(t, packaged), newCheckout(t), newSharedServer(t, "v0")
 	const objects = `SELECT concat_ws(' ', (SELECT count(*) FROM pg_database), (SELECT count(*) FROM pg_roles),
 		(SELECT count(*) FROM information_schema.columns WHERE table_schema = 'loopx_control_plane'), (SELECT store_identity FROM loopx_control_plane.authority_store_metadata))`
 	before := s.Text(t, objects)

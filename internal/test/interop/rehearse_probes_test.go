@@ -122,7 +122,7 @@ func TestStrictRehearsalFindsRequestsThatLoopXMishandles(t *testing.T) {
 	c.plant(t, fault("", "no lease expires", "", `leaseIsActive(lease, at)`, `lease?.status === "active"`).
 		in("../work_items/task_lease_inspection.ts"))
 
-	screen := newInstalledGoal(t, newest).rehearsesWithProbes(t, c.program, "--strict")
+	screen := newInstalledGoal(t, packaged).rehearsesWithProbes(t, c.program, "--strict")
 
 	wantCauses(t, screen,
 		"task-lease acquire: answer, when sent on another agent's lease",
@@ -139,7 +139,7 @@ func TestOrdinaryRehearsalFindsAStolenLeaseAndAFallbackToMarkdown_Slow(t *testin
 	c.disable(t, loopxRefusal{module: acquireRules, line: 374, name: "live lease"})
 	c.plant(t, fallbackToMarkdown)
 
-	screen := newInstalledGoal(t, newest).rehearsesWithProbes(t, c.program)
+	screen := newInstalledGoal(t, packaged).rehearsesWithProbes(t, c.program)
 
 	assert.NotContains(t, screen.Stdout, "Arm at fault")
 	wantCauses(t, screen,
@@ -153,12 +153,12 @@ func TestOrdinaryRehearsalFindsAStaleStateFile_Slow(t *testing.T) {
 	c.plant(t, fault("", "rendering fails", "", `delivery = project_current`, `delivery = 1 / 0 or project_current`).
 		in("../todos/provider_projection.py"))
 
-	wantCauses(t, newInstalledGoal(t, newest).rehearsesWithProbes(t, c.program), "todo add: state file")
+	wantCauses(t, newInstalledGoal(t, packaged).rehearsesWithProbes(t, c.program), "todo add: state file")
 }
 
 func TestShortenedStateFileCountsAsUpdated_Slow(t *testing.T) {
 	t.Parallel()
-	checks := listStrictChecks(t, laterLoopX(t), authority.KindSQLite, readHeadInSQLite(t, newest))
+	checks := listStrictChecks(t, laterLoopX(t), authority.KindSQLite, readHeadInSQLite(t, packaged))
 	i := slices.IndexFunc(checks, func(c commandcheck.ProbeCheck) bool { return c.Name == "the state file" })
 
 	result, err := checks[i].Run(t.Context())
@@ -179,7 +179,7 @@ def read_from_store(`).in("local_authority.py")
 
 func TestRevisedObjectiveIsExcusedButMustSurviveCommands_Slow(t *testing.T) {
 	t.Parallel()
-	d := newInstalledGoal(t, newest)
+	d := newInstalledGoal(t, packaged)
 	document := filepath.Join(t.TempDir(), "objective.json")
 	layFile(t, document, []byte(`{"objective":"Ship more","reason":"It sells","source_ref":"note:1"}`))
 	revision := d.ask("todo", "list").OK(t).Str("authority_read", "provider_revision")

@@ -187,7 +187,7 @@ func findFirstDifference(t *testing.T, checks []commandcheck.ProbeCheck, first s
 
 func TestProbesFindDisabledRefusals_Slow(t *testing.T) {
 	t.Parallel()
-	c, like := newCheckout(t), readHeadInSQLite(t, newest)
+	c, like := newCheckout(t), readHeadInSQLite(t, packaged)
 	tried, found := 0, 0
 	for _, r := range drawRefusals(t) {
 		t.Run(fmt.Sprintf("%s:%d %s", filepath.Base(r.module), r.line, r.name), func(t *testing.T) {

@@ -77,7 +77,7 @@ func (d *installedGoal) rehearsesWith(t *testing.T, loopx, arms string, flags ..
 }
 
 func findsFaults(t *testing.T, faults []storeFault) {
-	d, c := newInstalledGoal(t, newest), newCheckout(t)
+	d, c := newInstalledGoal(t, packaged), newCheckout(t)
 	for _, f := range faults {
 		t.Run(f.name, func(t *testing.T) {
 			c.plant(t, f)
@@ -173,7 +173,7 @@ func TestRehearsalWithMovedStoreModules_Slow(t *testing.T) {
 	modules := filepath.Join(filepath.Dir(filepath.Dir(later)), "lib", "python3", "site-packages", "loopx", "control_plane", "coordination")
 	clitest.Must(t, os.Rename(filepath.Join(modules, "file_authority_store.ts"), filepath.Join(modules, "journal_store.ts")))
 	clitest.Must(t, os.Rename(filepath.Join(modules, "postgresql_authority_store.ts"), filepath.Join(modules, "private_store.ts")))
-	a, report := newInstalledGoal(t, newest).rehearsesWith(t, later, "file,postgresql")
+	a, report := newInstalledGoal(t, packaged).rehearsesWith(t, later, "file,postgresql")
 	if got := storeChecks(report); a.Exit != 0 || got != "gateway reads postgresql, gateway writes postgresql" {
 		t.Errorf("exit status %d, passed %s; first %+v: %s", a.Exit, got, report.First, a.Str("sentence"))
 	}

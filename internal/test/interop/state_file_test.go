@@ -79,7 +79,7 @@ func TestAShortenedStateFile_Slow(t *testing.T) {
 	s.requireCurrentStateFile()
 
 	// An older release needs the full form, and project writes it.
-	s.install(newest)
+	s.install(packaged)
 	requireTexts(t, s.migrate("status").Text, "a later release has shortened it")
 	s.execute("project").OK(t)
 	s.requireCurrentStateFile()
@@ -129,7 +129,7 @@ func TestAnotherStoreWroteTheStateFile_Slow(t *testing.T) {
 
 func TestTheTrialReadsTheStoreBack_Slow(t *testing.T) {
 	t.Parallel()
-	d := newInstalledGoal(t, newest)
+	d := newInstalledGoal(t, packaged)
 	d.release, d.path = unlistedRelease, unlistedLoopX(t)
 	d.wrap(`"$real" "$@" || exit
 case "$*" in *" todo complete "*)

@@ -20,7 +20,7 @@ func (j *journey) rehearseThreeArms() {
 		j.T.Errorf("the rehearsal with a legacy arm ended with %d\n%s", a.Exit, a)
 		return
 	}
-	if j.judgeRelease == newest { // later releases cannot read Markdown
+	if j.judgeRelease == packaged { // later releases cannot read Markdown
 		assert.Contains(j.T, checked(result, "loopx_todo_list"), "legacy", "LoopX has not read the legacy arm")
 	}
 	var fitted []string

@@ -132,7 +132,7 @@ func (j *journey) rehearseBriefly(loopx string) {
 // rehearseHiddenGate requires that such a gate is named, and that it is the cause if the rehearsal fails.
 func (j *journey) rehearseHiddenGate() {
 	gate := j.typeHiddenGate()
-	if j.judgeRelease != newest || !j.readTurns().isHealthy() {
+	if j.judgeRelease != packaged || !j.readTurns().isHealthy() {
 		return
 	}
 

@@ -213,7 +213,7 @@ func (j *journey) cutOver() {
 	execute := j.followPreview(words...)
 	var before observation
 	if !j.isPromoted() {
-		j.install(newest, installed.loopx) // later releases cannot read Markdown
+		j.install(packaged, earlier(packaged)) // later releases cannot read Markdown
 	}
 	j.undoAfter(func() {
 		if j.isPromoted() {
@@ -225,7 +225,7 @@ func (j *journey) cutOver() {
 		}
 	})
 	j.install(j.judgeRelease, j.judge)
-	rehearseAgain := j.saveForRehearsal(installed.loopx)
+	rehearseAgain := j.saveForRehearsal(earlier(packaged))
 	result := j.RunJSON(execute...).OK(j.T)
 	if j.server != nil {
 		j.underExec = j.startExec()

@@ -123,7 +123,7 @@ func (u *usedGoal) readAgenda() agenda {
 // can use the store.
 func (j *journey) rollBack() {
 	execute := j.followPreview("rollback")
-	if j.server == nil && j.judgeRelease == newest {
+	if j.server == nil && j.judgeRelease == packaged {
 		j.install("1.4.2", earlier("1.4.2"))
 	}
 	before := j.readAgenda()
@@ -132,8 +132,8 @@ func (j *journey) rollBack() {
 	j.install(j.judgeRelease, j.judge) // the plan was made with it
 	j.RunJSON(execute...).OK(j.T)
 	j.underExec = nil
-	if j.judgeRelease != newest && !j.isPromoted() {
-		release, path = newest, installed.loopx // later releases cannot read Markdown
+	if j.judgeRelease != packaged && !j.isPromoted() {
+		release, path = packaged, earlier(packaged) // later releases cannot read Markdown
 	}
 	j.install(release, path)
 	after := j.readAgenda()
@@ -195,9 +195,9 @@ func (j *journey) compareAcrossRollback(before, after agenda) {
 // prepareToCompareTurns is called before a move to Markdown files. It returns the check of the turns after that move.
 func (j *journey) prepareToCompareTurns(inStore turns) (compare func(inMarkdown turns)) {
 	rehearseAgain := j.saveForRehearsal(j.loopx)
-	if j.underExec != nil || j.release > newest {
+	if j.underExec != nil || j.release > packaged {
 		// A server cannot be saved, and later releases cannot read Markdown. So the files are rehearsed instead.
-		rehearseAgain = func() { j.rehearseBriefly(installed.loopx) }
+		rehearseAgain = func() { j.rehearseBriefly(earlier(packaged)) }
 	}
 	return func(inMarkdown turns) {
 		if !inMarkdown.isHealthy() && strings.Contains(j.lastHeld.Text, "loopx_no_turn") {
