@@ -16,6 +16,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
 	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
+	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/side"
 )
@@ -117,7 +118,7 @@ func (r *run) loopxCanRead(ctx context.Context, kind authority.Kind, armName str
 		why = r.program.Release.Problem(loopx.Layout{Kind: kind}).Detail
 	}
 	if why != "" {
-		r.noteUncheckedOnce("LoopX on the "+string(kind)+" copy of arm "+armName, why)
+		r.noteUncheckedOnce(notchecked.ReadingOfCopy(string(kind), armName), why)
 	}
 	return why == ""
 }

@@ -113,6 +113,8 @@ type comparer struct {
 
 func compareAnswers(reader Reader, across Across, want, got answer) Comparison {
 	switch {
+	case across == WithoutStateFile && got.hasNoDecision() && !want.hasNoDecision():
+		return Comparison{Excepted: []string{exceptNoTurnWithoutFile}}
 	case want.refusal != got.refusal:
 		return Comparison{Differences: []Difference{newRefusalDifference(want.refusal, got.refusal)}}
 	case want.refusal != "":

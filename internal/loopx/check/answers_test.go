@@ -47,6 +47,9 @@ func TestWhichDifferencesCount(t *testing.T) {
 		"a digest that is gone":        {Status, BetweenStores, sum("1"), `{}`, "basis"},
 		"a member of a later release":  {Status, BetweenStores, `{"new":{"n":1}}`, `{"new":{"n":2}}`, "new.n"},
 		"health without the file":      {Quota, WithoutStateFile, `{"ok":true}`, `{"ok":false}`, ""},
+		"no turn without the file":     {Quota, WithoutStateFile, `{"s":{"total_count":1}}`, noDecision, ""},
+		"no turn in another store":     {Quota, BetweenStores, `{"status":"active"}`, noDecision, "status"},
+		"no summary without the file":  {Quota, WithoutStateFile, `{"s":{"total_count":1}}`, `{}`, "s"},
 		"counts without the file":      {Quota, WithoutStateFile, `{"s":{"open_count":1}}`, `{"s":{"open_count":0}}`, "s.open_count"},
 		"an empty section":             {Quota, FromMarkdown, `{}`, `{"user_todo_summary":{"total_count":0}}`, ""},
 		"a section that appears":       {Quota, FromMarkdown, `{}`, `{"agent_todo_summary":{"total_count":1}}`, "agent_todo_summary"},
@@ -84,3 +87,5 @@ func TestNoQuestionIsAboutTheLeaseOfAnArchivedTodo(t *testing.T) {
 		t.Errorf("want only the lease of b among %s", asked)
 	}
 }
+
+const noDecision = `{"status":"quota_collection_failed"}`

@@ -38,6 +38,7 @@ const (
 	exceptSummaries         = "summaries: for Markdown files LoopX shortens or omits them"
 	exceptPartialView       = "decisions: LoopX says that it made them from only some Todos of the Markdown files"
 	exceptMissingStateFile  = "health and prose: LoopX reports the missing state file"
+	exceptNoTurnWithoutFile = "a turn without the state file: LoopX refuses to dispatch one that cannot read its Goal"
 	exceptHealed            = "health and turns: with its sections and metadata, the Goal is healthy only after the move"
 	exceptStillRepeated     = "status and turns: LoopX gives neither until the repeated section is merged"
 	exceptPathSuffix        = ": it depends on the copy's path" // follows the member's name
@@ -115,6 +116,10 @@ func (all pathPatterns) covers(names []string, holds bool) bool {
 		return true
 	})
 }
+
+// hasNoDecision reports whether quota should-run has ended with an error instead of a decision and its summaries. LoopX
+// 2.4 does so if a turn, such as one for a repair, is due although the state file is missing.
+func (a answer) hasNoDecision() bool { return a.valueAt("status") == "quota_collection_failed" }
 
 // reasonMemberMayDiffer is the reason why a member may differ, or "" if it may not.
 func (c *comparer) reasonMemberMayDiffer(names []string, want, got any) string {

@@ -112,6 +112,8 @@ func describeUnchecked(n evidence.NotChecked) string {
 		return "some lease commands on this Goal"
 	case isCommand:
 		return "loopx " + command
+	case strings.HasPrefix(n.What, notchecked.ReadingOfCopy("legacy", "")):
+		return "LoopX's reading of Markdown"
 	case strings.HasPrefix(n.What, "task_class of "): // a count follows
 		return "inferred task classes"
 	}

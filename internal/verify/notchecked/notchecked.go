@@ -26,6 +26,9 @@ func HoldCode(name string) (code string, isHold bool) {
 	return code, true
 }
 
+// ReadingOfCopy names the entry for a copy of an arm, in a kind of store, that LoopX cannot read.
+func ReadingOfCopy(kind, arm string) string { return "LoopX on the " + kind + " copy of arm " + arm }
+
 // PlantedDifference names the entry for a difference that could not be planted on an arm.
 func PlantedDifference(difference, arm string) string {
 	return plantedPrefix + difference + " on arm " + arm
