@@ -53,7 +53,7 @@ func TestPrintedCommandsRepairATodoBesideAClaimedOne(t *testing.T) {
 
 func TestAbortIsNotCalledFreeIfLoopXCannotWriteAfterwards(t *testing.T) {
 	t.Parallel()
-	const cost = "stay in the Markdown files, which LoopX 2.1.1 cannot write"
+	cost := "stay in the Markdown files, which LoopX " + newest + " cannot write"
 	m, _ := turnCondition{inMarkdown: true}.prepare(t)
 
 	frozen := m.Shell("loopx-migrate freeze --to sqlite --writers-stopped --handoff-mode soft_claim --yes")

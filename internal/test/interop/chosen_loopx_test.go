@@ -54,3 +54,10 @@ func earlier(release string) string {
 	}
 	return filepath.Join(installed.folder, "loopx-"+release, "bin", "loopx")
 }
+
+// withPackagedLoopX puts the packaged release first on the user's PATH.
+func (u user) withPackagedLoopX() user {
+	path := filepath.Dir(earlier(packaged)) + ":" + strings.TrimSpace(u.Sh(`echo "$PATH"`))
+	u.Host = u.With("PATH=" + path)
+	return u
+}

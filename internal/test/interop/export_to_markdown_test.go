@@ -172,7 +172,8 @@ func TestLoopXCanMoveAnExportedGoalAgain(t *testing.T) {
 // LoopX 2.1.1 cannot write the files, but it reads them. Its reader fails on the home of an unknown user.
 func TestExportFailsItsCheckIfLoopXCannotReadTheFiles(t *testing.T) {
 	t.Parallel()
-	j := newJourneyWith(t, newest)
+	j := newJourneyWith(t, packaged)
+	j.judgeRelease, j.judge = j.release, j.loopx
 	j.addAgentTodo("--text", "Read `~alice_of_no_host/notes.md`").OK(t)
 	execute := j.followPreview("cutover", "--to", "legacy")
 

@@ -125,9 +125,21 @@ func (g goal) worksOn(list clitest.Result) {
 	g.leases(free[0])
 	g.completes(free[1])
 	g.addsOnce("after-promotion")
-	if got := g.list().OK(g.t).At("todo_count"); got != list.At("todo_count").(float64)+1 {
-		g.t.Errorf("%v Todos after one was added to %v", got, list.At("todo_count"))
+	// From 2.3, a completion also archives older Todos, so only those that are not done are counted.
+	if got, before := countUnfinished(g.t, g.list().OK(g.t)), countUnfinished(g.t, list); got != before {
+		g.t.Errorf("%d unfinished Todos after one of %d was completed and one added", got, before)
 	}
+}
+
+func countUnfinished(t testing.TB, list clitest.Result) (n int) {
+	t.Helper()
+	todos := todosOf(t, list)
+	for id := range todos {
+		if (clitest.Result{Fields: todos}).Str(id, "status") != "done" {
+			n++
+		}
+	}
+	return n
 }
 
 // leases takes a lease, renews it and gives it back.

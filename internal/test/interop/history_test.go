@@ -108,8 +108,9 @@ const allowNewerHead = "--allow-newer-head"
 // were read.
 func sameList(t testing.TB, before, after clitest.Result) {
 	t.Helper()
-	// The envelope has the time of the reading.
-	place := map[string]bool{"authority_read": true, "state_file": true, "project": true, "projection_envelope": true}
+	// The envelope has the time of the reading, and source names the store.
+	place := map[string]bool{"authority_read": true, "state_file": true, "project": true, "projection_envelope": true,
+		"source": true}
 	for _, key := range slices.Sorted(maps.Keys(before.Fields)) {
 		if !place[key] && !reflect.DeepEqual(before.Fields[key], after.Fields[key]) {
 			t.Errorf("todo list: %s was %v and is %v", key, before.Fields[key], after.Fields[key])

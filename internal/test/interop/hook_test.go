@@ -67,7 +67,8 @@ func (u plainUser) plainLoopX(c user, goal, command string, flags ...string) cli
 		flags = append(flags, "--goal-id", goal)
 	}
 	return c.RunJSON(slices.Concat([]string{"env", "-i", "HOME=" + u.Home, "PATH=" + os.Getenv("PATH"), "LOOPX_USAGE_PING=0", compileCache(), "TMPDIR=" + u.Home,
-		runMark + "=" + installed.mark, u.loopxProgram, "--format", "json"}, strings.Fields(command), flags)...)
+		"LOOPX_CONTEXT_DELIVERY=off", runMark + "=" + installed.mark, u.loopxProgram, "--format", "json"},
+		strings.Fields(command), flags)...)
 }
 
 func (u plainUser) onShared(command string, flags ...string) clitest.Result {

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
@@ -56,6 +57,9 @@ func TestCase181ConnectWorksAfterALostStoreIsRebuilt(t *testing.T) {
 		"--writers-stopped --max-stall 5m"
 	preview := owner.Expect(move, 3, "coordination.storage_target will be removed")
 	accept := regexp.MustCompile(`--accept state_file_shows_store:\S+`).FindString(preview)
+	if loopx.Release(newest).SetsCreationTime() { // an import has no place for it
+		accept += " --accept metadata_key_unknown"
+	}
 	owner.Expect(move+" "+accept+" --reason lost --yes", 0, "coordination.storage_target was removed")
 
 	owner.Sh("loopx connect --goal-id bakery")

@@ -64,7 +64,7 @@ func TestInteropManualsCronRecipe(t *testing.T) {
 	job := installRecipe(t, owner.Home, installed.loopx)
 	cron := cronHost(t, owner.Home)
 
-	cron.Expect(job, 1, "only reads a Goal in the Markdown files", "Agents are stopped", "The strict check has failed")
+	cron.Expect(job, 1, "a Goal in the Markdown files; LoopX 1.4.2", "Agents are stopped", "The strict check has failed")
 
 	project.Sh(migrates)
 	assert.Empty(t, cron.Sh(job), "cron would mail this")

@@ -118,7 +118,7 @@ func TestHandTypedTodoKeepsTheIDThatLoopXLists(t *testing.T) {
 	dir := fixture.Case(t, "85-one-todo-typed-by-hand")
 	u := projectUser{Host: testHost(t).In(dir + "/project"), ours: program(t, built), id: "bakery"}
 	restore := backUpRoot(t, dir+"/runtime")
-	u.loopx("", "todo list").Want(t, 0, id)
+	u.loopx(packaged, "todo list").Want(t, 0, id)
 	u.follow(cutover)
 	u.loopx("", addSoup).OK(t)
 	u.loopx("", "todo list").Want(t, 0, id)

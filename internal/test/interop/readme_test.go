@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
@@ -211,8 +212,14 @@ func TestREADMEOpening(t *testing.T) {
 	}
 	for project, kept := range map[string]string{"blog": "Write the outline", "shop": longText, "thesis": "Call the library"} {
 		o.loopx(installed.loopx, project, todoAddWords("Go on")...)
-		if state, err := os.ReadFile(o.stateFile(project)); err != nil || !bytes.Contains(state, []byte(kept)) || !bytes.Contains(state, []byte("Go on")) {
-			t.Errorf("LoopX shows this of %s: %v\n%s", project, err, state)
+		state, err := os.ReadFile(o.stateFile(project))
+		clitest.Must(t, err)
+		shown := string(state)
+		if loopx.Release(newest).ShortensStateFile() {
+			shown += o.loopx(installed.loopx, project, "todo", "list", "--include-archived")
+		}
+		if !strings.Contains(shown, kept) || !bytes.Contains(state, []byte("Go on")) {
+			t.Errorf("LoopX shows this of %s:\n%s", project, shown)
 		}
 	}
 	o.loopx(installed.loopx, "shop", "task-lease", "acquire", "--todo-id", o.leased, "--owner", "ana", "--idempotency-key", "again")
@@ -230,6 +237,9 @@ func requireREADMEScreen(t *testing.T, term terminal, command string) {
 	}
 	printed := strings.TrimSuffix(term.await("\n$"), "\n$")
 	varies := regexp.MustCompile(`[\d.]+ (m?s|[kM]B)\b|\s+\(\S*/loopx\)| --max-stall \S+|\d{4}-\d\d-\d\d .*`) // times, sizes and LoopX's path
+	if newest != packaged {                                                                                   // README's screens are those of the packaged release, and the checks depend on it
+		varies = regexp.MustCompile(varies.String() + `|(Refusals|Checks|checked with LoopX) .*|(?s:Not checked .*?\n\n)`)
+	}
 	if varies.ReplaceAllString(printed, "") != varies.ReplaceAllString(shown, "") {
 		t.Errorf("README shows\n%s\nand the terminal\n%s", shown, printed)
 	}

@@ -22,6 +22,7 @@ const (
 // the agents, and ending follows the one entry of Next Action.
 func newBakeryOwner(t *testing.T, rows, ending string) user {
 	owner := ownerOfCase(t, "152-short-heading-in-a-rehearsal")
+	owner = owner.withPackagedLoopX()
 	const nextAction = "\n## Next Action\n\n- Fix the oven timer.\n"
 	replaceIn(t, locateBakeryState(owner), nextAction, rows+nextAction+ending)
 	return owner

@@ -201,6 +201,7 @@ func TestPrintedCommandReplacesATodoThatCannotBeUpdated_Slow(t *testing.T) {
 func TestValueOfAFinishedTodoDoesNotSpoilDailyWork(t *testing.T) {
 	t.Parallel()
 	j := newMigratedShop(t, "soft_claim", "")
+	j.install(packaged, earlier(packaged)) // later releases leave the notes of finished Todos out of the state file
 	shown := j.addStep()
 	j.addStep("--note", "Two\nlines")
 	j.migrate("status", "--strict", "--no-loopx-check").WantRefusal(t, 6, "needs_attention")

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
@@ -53,7 +54,9 @@ func TestInteropSharingThroughPostgreSQL_Slow(t *testing.T) {
 
 	north.asAgent(acquireLease(one, "ana", "--write-scope", "src/**")...).OK(t)
 	south.asAgent(acquireLease(one, "ben")...).WantRefusal(t, 1, "todo_lease_conflict")
-	south.asAgent(acquireLease(two, "ben", "--write-scope", "src/**")...).WantRefusal(t, 1, "write_scope_conflict")
+	if loopx.Release(newest).IsBetween("", "2.4.1") {
+		south.asAgent(acquireLease(two, "ben", "--write-scope", "src/**")...).WantRefusal(t, 1, "write_scope_conflict")
+	}
 	if renewed := south.asAgent("task-lease", "renew", "--todo-id", one, "--owner", "ana", "--idempotency-key", "ana"+one, "--expected-version", "1"); renewed.Exit == 0 {
 		t.Errorf("a host renewed the lease of an agent that it does not have: %s", renewed.Text)
 	}

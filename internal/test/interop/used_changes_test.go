@@ -211,7 +211,8 @@ func TestGoalWithEveryTriggerIsRehearsedAndMoved(t *testing.T) {
 	for _, row := range triggerRows {
 		j.typeRow(row)
 	}
-	j.install(newest, installed.loopx)
+	j.judgeRelease, j.judge = packaged, earlier(packaged) // later releases cannot read Markdown
+	j.install(j.judgeRelease, j.judge)
 
 	j.rehearse()
 

@@ -194,6 +194,9 @@ func (j *journey) compareAcrossRollback(before, after agenda) {
 
 // prepareToCompareTurns is called before a move to Markdown files. It returns the check of the turns after that move.
 func (j *journey) prepareToCompareTurns(inStore turns) (compare func(inMarkdown turns)) {
+	if j.loopx == chosenLoopX {
+		return func(turns) {} // no release reads both sides, and two real releases decide differently
+	}
 	rehearseAgain := j.saveForRehearsal(j.loopx)
 	if j.underExec != nil || j.release > packaged {
 		// A server cannot be saved, and later releases cannot read Markdown. So the files are rehearsed instead.

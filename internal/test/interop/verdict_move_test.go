@@ -22,6 +22,7 @@ type turnCondition struct {
 	previewSays  string // in its JSON
 	moveSays     string
 	project, env string // the project's folder and a variable afterwards, if they change
+	isOfPackaged bool   // later releases no longer have this fault
 	short        bool   // also runs without LOOPX_MIGRATE_LONG
 }
 
@@ -38,6 +39,7 @@ var turnConditions = []turnCondition{
 	{name: "typed user Todo", inMarkdown: true, stopsTurns: true, short: true, previewSays: "Mend line ",
 		script: `sed -i 's/^## User Todo.*/&\n\n- [ ] Call the bank/' $state`},
 	{name: "archived Todo names a former agent", inMarkdown: true, stopsTurns: true, short: true, previewSays: `"code": "loopx_no_turn"`,
+		isOfPackaged: true,
 		script: "$old" + registersBen + "id=$($old " + addsTodo + "Review --excluded-agent ben" + printsTodoID + "); " +
 			"$old todo complete --todo-id $id --agent-id ana --evidence Done --no-follow-up" + onShop + "; " +
 			"$old todo archive-completed --max-active-done 0 --execute" + onShop + "; $old" + registers},
@@ -124,6 +126,9 @@ func TestAMoveNamesAGate(t *testing.T) {
 // prepare returns the owner of a Goal in this condition, and the command that moves it.
 func (c turnCondition) prepare(t *testing.T) (m user, move string) {
 	m = newOwner(t, "desk")
+	if c.isOfPackaged {
+		m = m.withPackagedLoopX()
+	}
 	m.Env = append(m.Env, "old="+earlier("1.2.0"), "state="+oldStateFile, "root="+filepath.Join(m.Home, ".codex", "loopx"))
 	prepareOnce(t, "shop", m.Home, func() {
 		m.Sh("mkdir shop && cd shop && $old bootstrap --project . --objective Bake" + onShop + " && $old" + registers + " && $old " + addsTodo + "'Fix the oven'")
