@@ -151,7 +151,9 @@ func TestUnknownReleaseIsTriedOnACopy_Slow(t *testing.T) {
 	t.Parallel()
 	d := installedFixture(t, promotedV0, newest)
 	d.rewrite(d.registry(), `"status": "active",`, `"status": "active", "activation": {"schema_version": "loopx_goal_activation_v1", "state": "active"},`)
-	d.wrap(posesAs("9.0.0") + `case "$*" in */sqlite/*task-lease*) echo '{"ok":false,"error_code":"lease_schema_retired","error":"no such lease"}'; exit 1; esac; exec "$real" "$@"`)
+	d.wrap(posesAs("9.0.0") + `case "$*" in */sqlite/*task-lease*)
+		echo '{"ok":false,"error_code":"lease_schema_retired","error":"no such lease"}'; exit 1; esac
+		exec "$real" "$@"`)
 	d.refuses(cutoverTo("sqlite:"), "loopx_trial_failed", "task-lease acquire answered lease_schema_retired: no such lease; LoopX 2.4.10 is tested and can read")
 
 	d.install(newest)
@@ -166,7 +168,8 @@ func TestUnknownReleaseIsTriedOnACopy_Slow(t *testing.T) {
 	}
 
 	files := installedMarkdownGoal(t, packaged)
-	files.wrap(posesAs("2.2.1") + `case "$*" in *loopx-source*|*loopx-legacy*|*loopx-back*) echo '{"ok":false}'; exit 1; esac; exec "$real" "$@"`)
+	files.wrap(posesAs("2.2.1") + `case "$*" in *loopx-source*|*loopx-legacy*|*loopx-back*)
+		echo '{"ok":false}'; exit 1; esac; exec "$real" "$@"`)
 	wantLoopXReport(t, files.migrate(cutoverTo("sqlite:", "--writers-stopped", "--handoff-mode", "soft_claim")...).OK(t), "compatible", "worked on a disposable copy")
 	if fixture.Long() {
 		files.rehearses().OK(t) // although this release refuses every copy in the Markdown files

@@ -111,7 +111,8 @@ func TestLaterRelease_Slow(t *testing.T) {
 		d.works("sqlite_v0")
 
 		d.wrap(`case "$*" in */file/*" todo add "*) echo '{"ok":false,"error":"disk on fire"}'; exit 1; esac; exec "$real" "$@"`)
-		if a := d.migrate("rollback"); a.Exit != 3 || !strings.Contains(a.Text, "disk on fire") || strings.Contains(a.Text, packaged) {
+		if a := d.migrate("rollback"); a.Exit != 3 || !strings.Contains(a.Text, "disk on fire") ||
+			strings.Contains(a.Text, packaged) {
 			t.Errorf("want LoopX's message, and no advice to use a release that cannot read the head\n%s", a)
 		}
 		d.install(packaged)

@@ -237,7 +237,8 @@ func requireREADMEScreen(t *testing.T, term terminal, command string) {
 	}
 	printed := strings.TrimSuffix(term.await("\n$"), "\n$")
 	varies := regexp.MustCompile(`[\d.]+ (m?s|[kM]B)\b|\s+\(\S*/loopx\)| --max-stall \S+|\d{4}-\d\d-\d\d .*`) // times, sizes and LoopX's path
-	if newest != packaged {                                                                                   // README's screens are those of the packaged release, and the checks depend on it
+	// README's screens are those of the packaged release, and the checks depend on it
+	if newest != packaged {
 		varies = regexp.MustCompile(varies.String() + `|(Refusals|Checks|checked with LoopX) .*|(?s:Not checked .*?\n\n)`)
 	}
 	if varies.ReplaceAllString(printed, "") != varies.ReplaceAllString(shown, "") {

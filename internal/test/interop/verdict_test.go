@@ -154,7 +154,8 @@ var conditions = []condition{
 	}},
 
 	{store: "file", name: "tracked registry", hidden: true, answer: "no", exit: 6, code: checkFailed, cause: (*movedGoal).trackRegistry},
-	{store: "file", name: "Node.js 20", answer: "no", exit: 6, code: checkFailed, listed: notUsable, says: "the one that it finds is 20.19.0",
+	{store: "file", name: "Node.js 20", answer: "no", exit: 6, code: checkFailed, listed: notUsable,
+		says:  "the one that it finds is 20.19.0",
 		cause: node(`[ "$1" = --version ] && echo v20.19.0 || echo v20.19.0 none "$0"`)},
 	{store: "file", name: "broken Node.js", answer: "no", exit: 6, code: checkFailed, listed: notUsable, cause: node("exit 1")},
 	{store: "file", name: "healthy", cause: nothing, answer: "yes"},
