@@ -72,11 +72,11 @@ linters:
         source: 'Close\('
       # SQL says READ COMMITTED READ ONLY.
       - linters: [dupword]
-        path: store/pgstore/
+        path: internal/store/pgstore/
         source: 'READ'
       # SQL selects one null for each column that format v0 lacks.
       - linters: [dupword]
-        path: witness/postgres\.go
+        path: internal/store/witness/postgres\.go
         source: '"null, null'
       # A listed field has the name of its type.
       - linters: [dupword]
@@ -90,10 +90,10 @@ linters:
         path: _test\.go|^internal/test/(e2e|crashtest|rig)/
       # It walks every kind of wrapper itself, which errors.As would hide from it.
       - linters: [errorlint]
-        path: store/pgstore/redact_test.go
+        path: internal/store/pgstore/redact_test.go
       # The second implementation compares errors of encoding/json as that package documents them.
       - linters: [errorlint]
-        path: authority/canonical/.*_test\.go
+        path: internal/canonical/.*_test\.go
 
 issues:
   max-issues-per-linter: 0

@@ -1,7 +1,7 @@
 # For contributors:
 #
 #   make demo          build the program and run its demo; ARGS=--keep leaves Goals to practise on
-#   make test          the ordinary tests; needs only Go. PKG=./cutover and RUN=TestName select some
+#   make test          the ordinary tests; needs only Go. PKG=./internal/engine/cutover and RUN=TestName select some
 #   make lint          format, other systems, links, the linters
 #   make check         lint, the ordinary and the slow tests, race and crash-short
 #   make golden        rewrite golden files and generated pages; review the difference
@@ -51,7 +51,7 @@ RELEASE_GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 # inlining and debug information. The loops over each byte of a history, in authority, keep their inlining.
 MODULE := github.com/loopx-project/loopx-migrate
 export GOFLAGS := $(RELEASE_GOFLAGS) '-gcflags=$(MODULE)/...=-l -dwarf=false' \
-	-gcflags=$(MODULE)/authority/...=-dwarf=false
+	-gcflags=$(MODULE)/authority/...=-dwarf=false -gcflags=$(MODULE)/internal/canonical=-dwarf=false -gcflags=$(MODULE)/internal/format/head=-dwarf=false
 # These measure or show what users have.
 build bench real-size fleet pictures: GOFLAGS := $(RELEASE_GOFLAGS)
 # Without this each process that the race detector watches sleeps a second at its
@@ -93,11 +93,11 @@ tests_in = $(shell grep -hoE '^func Test[A-Za-z0-9_]+' $(1) /dev/null | sed 's/^
 tests_with_tag = $(call tests_in,$(call files_with_tag,$(1)))
 
 # The packages that start goroutines in most of their tests. They run whole under the race detector.
-CONCURRENT := ./store/pgstore ./store/filestore ./store/sqlitestore ./store/storetest ./bootstrap ./parity ./fence \
-	./internal/sharing/gateway ./internal/loopx/check ./internal/cli/dialog ./internal/system/lockfile \
-	./internal/system/faultio ./cmd/loopx-fleet ./fleet/agent ./fleet/control ./fleet/ledger
+CONCURRENT := ./internal/store/pgstore ./internal/store/filestore ./internal/store/sqlitestore ./internal/test/storetest ./bootstrap ./parity ./fence \
+	./internal/loopx/gateway ./internal/loopx/check ./internal/cli/dialog ./internal/system/lockfile \
+	./internal/system/faultio ./cmd/loopx-fleet ./internal/fleet/agent ./internal/fleet/control ./internal/fleet/ledger
 # The other tests of these packages repeat the same goroutines, and run without the detector.
-PARTLY_CONCURRENT := ./cmd/loopx-migrate ./cutover ./rehearsal
+PARTLY_CONCURRENT := ./cmd/loopx-migrate ./internal/engine/cutover ./rehearsal
 CONCURRENT_TESTS := TestOneMoveAndRollbackOnEachRoute_Slow TestAllStopsAtAFailureAndSharesTheJournalIdentity \
 	TestACoprocessAnswersAsANewProcess TestBackupsThroughPipes TestCommandWithoutProgressSaysThatItIsRunning \
 	TestTimeoutEndsWhatHangs TestTimeoutOfWhatExecutes TestOnlyOneOfTwoRacingHostsGetsTheTenant \
@@ -168,7 +168,7 @@ $(GOTESTSUM):
 SLOW := _Slow
 COMMA := ,
 OTHER_TARGETS := real LoopX (make interop), earlier releases (make compat), crash points (make crash)
-PKG := ./store/pgstore ./...
+PKG := ./internal/store/pgstore ./...
 RUN :=
 test: $(GOTESTSUM)
 	$(GOTEST) $(if $(RUN),-run '$(value RUN)') $(PKG)
@@ -211,7 +211,7 @@ race: $(GOTESTSUM)
 GOALS ?= 200
 fleet:
 	LOOPX_FLEET_GOALS=$(GOALS) $(GO) test -vet=off -tags scale -count=1 -p 1 -timeout 60m -v \
-		-run '^($(call tests_with_tag,scale))$$' ./cmd/loopx-fleet ./fleet/ledger
+		-run '^($(call tests_with_tag,scale))$$' ./cmd/loopx-fleet ./internal/fleet/ledger
 
 fleet-cost: GOALS = 100
 fleet-cost:
@@ -227,7 +227,7 @@ torture:
 	TORTURE_TIME=$(TIME) TORTURE_SEED=$(SEED) "$$dir/torture" -test.timeout 0 -test.run '^TestTorture$$' $(if $(filter 0s,$(TIME)),-test.v)
 
 restores:
-	LOOPX_MIGRATE_LONG=1 $(GO) test -vet=off -count=1 -timeout $(TIMEOUT) -tags faultinject -v -run '^TestRestoreSchedules$$' ./cutover
+	LOOPX_MIGRATE_LONG=1 $(GO) test -vet=off -count=1 -timeout $(TIMEOUT) -tags faultinject -v -run '^TestRestoreSchedules$$' ./internal/engine/cutover
 
 # go test fuzzes one target of one package at a time. By default it minimizes each new input for up to a minute.
 fuzz:
@@ -279,8 +279,8 @@ pg-matrix:
 	@for version in $(PG_VERSIONS); do \
 		programs=$$(scripts/pg-install.sh $$version) || exit $$?; \
 		echo "PostgreSQL $$version"; \
-		LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_PG_BIN="$$programs" $(GO) test -count=1 -timeout $(TIMEOUT) -run . ./store/pgstore; \
-		LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_PG_BIN="$$programs" $(GO) test -count=1 -timeout $(TIMEOUT) -run 'PostgreSQL|Server' ./cutover ./internal/goal/...; \
+		LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_PG_BIN="$$programs" $(GO) test -count=1 -timeout $(TIMEOUT) -run . ./internal/store/pgstore; \
+		LOOPX_MIGRATE_REQUIRE_PG=1 LOOPX_MIGRATE_PG_BIN="$$programs" $(GO) test -count=1 -timeout $(TIMEOUT) -run 'PostgreSQL|Server' ./internal/engine/cutover ./internal/status/... ./internal/engine/headchange; \
 	done
 
 # The Goal is LoopX's own fixture; its paths are those of the copy.
@@ -294,5 +294,5 @@ pictures:
 		--accept loopx_0_5_1_seen --owner ops --reason 'their agents were switched off on Monday') && \
 	eval "$$(tail -n 1 <<<"$$preview" | sed "s#^ *[^ ]*loopx-migrate#$$dir/loopx-migrate#")" && \
 	"$$dir/loopx-migrate" $$on report --to "$$dir/bundle" --rehearsal "$$dir/result.json" && \
-	mkdir "$$dir/pictures" && LOOPX_MIGRATE_REQUIRE_CHROMIUM=1 $(GO) test -count=1 -run TestScreenshots ./evidence/page -page "$$dir/bundle/report.html" -keep "$$dir/pictures" && \
+	mkdir "$$dir/pictures" && LOOPX_MIGRATE_REQUIRE_CHROMIUM=1 $(GO) test -count=1 -run TestScreenshots ./internal/evidence/page -page "$$dir/bundle/report.html" -keep "$$dir/pictures" && \
 	cp "$$dir"/pictures/evidence-*.png docs/

@@ -3,12 +3,12 @@ package migrate
 import (
 	"context"
 
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/engine/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
 )
 
 // Values of Request.Command that need Request.Backup. Export writes the Goal to that file; with
@@ -23,7 +23,7 @@ const (
 // of the working directory, or in that of Options.Registry. It changes nothing.
 func OpenBackup(ctx context.Context, path string, o Options) (*Goal, error) {
 	if o.LockTimeout < 0 {
-		return nil, hold.Refuse(hold.KindUsage, "flag_value", "LockTimeout must not be negative")
+		return nil, failure.Refuse(failure.KindUsage, "flag_value", "LockTimeout must not be negative")
 	}
 	if err := checkServer(pgurl.Conceal(o.Postgres)); err != nil {
 		return nil, asAPIError(err)
@@ -39,12 +39,12 @@ func OpenBackup(ctx context.Context, path string, o Options) (*Goal, error) {
 	if err != nil {
 		return nil, asAPIError(err)
 	}
-	home, err := transfer.Locate(file, goals.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile}, around)
+	home, err := transfer.Locate(file, locate.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile}, around)
 	if err != nil {
 		return nil, asAPIError(err)
 	}
 	goal := At(home, o)
-	goal.backup, goal.Found = file, goals.Choice{GoalID: home.Place.GoalID(), Registry: home.Registration.Path, RuntimeRoot: home.Place.Root()}
+	goal.backup, goal.Found = file, locate.Choice{GoalID: home.Place.GoalID(), Registry: home.Registration.Path, RuntimeRoot: home.Place.Root()}
 	return goal, nil
 }
 
@@ -70,7 +70,7 @@ func (g *Goal) runTransfer(ctx context.Context, flow *cutover.Flow, r Request) (
 
 func (g *Goal) exportOrRestore(ctx context.Context, flow *cutover.Flow, r Request) (_ Result, err error) {
 	if r.Backup == "" {
-		return Result{}, hold.Refuse(hold.KindUsage, "target_required", "%s needs the path of a backup", r.Command)
+		return Result{}, failure.Refuse(failure.KindUsage, "target_required", "%s needs the path of a backup", r.Command)
 	}
 	if r.Backup, err = backup.Abs(r.Backup); err != nil {
 		return Result{}, err

@@ -6,11 +6,11 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/export"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/store/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/store/sqlitestore"
 )
 
 // openBackupFile opens anything that a restore takes: a backup, an archive or a SQLite store.
@@ -22,10 +22,10 @@ func openBackupFile(ctx context.Context, path string) (*backup.File, error) {
 	_, ofStore := errors.AsType[*authority.Error](err)
 	switch {
 	case errors.Is(err, authority.ErrMissing):
-		return nil, hold.Refuse(hold.KindRefused, "backup_lacks_history", "the database has no commit").
+		return nil, failure.Refuse(failure.KindRefused, "backup_lacks_history", "the database has no commit").
 			WithRemedy("use another backup")
 	case ofStore && !diagnosis.IsUnread(err): // the store's own error would be taken for damage to the Goal
-		return nil, hold.Refuse(hold.KindRefused, "backup_invalid", "the file is no intact store of LoopX: %s",
+		return nil, failure.Refuse(failure.KindRefused, "backup_invalid", "the file is no intact store of LoopX: %s",
 			diagnosis.Describe(err)).WithRemedy("use another backup")
 	}
 	return file, err
@@ -41,7 +41,7 @@ func archiveDatabase(ctx context.Context, path, archive string) (err error) {
 	if err != nil {
 		return err
 	}
-	defer side.Closing(database, &err)
+	defer storeops.Closing(database, &err)
 	_, err = export.WriteArchive(ctx, archive, database)
 	return err
 }

@@ -27,26 +27,27 @@ import (
 	"errors"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/follow"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/build"
-	"github.com/loopx-project/loopx-migrate/internal/goal/health"
-	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/engine/follow"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/format/registry"
+	"github.com/loopx-project/loopx-migrate/internal/goal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/goal/hiddenstore"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/hook"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
-	"github.com/loopx-project/loopx-migrate/internal/stores/hiddenstore"
+	"github.com/loopx-project/loopx-migrate/internal/status/health"
+	"github.com/loopx-project/loopx-migrate/internal/status/preflight"
+	"github.com/loopx-project/loopx-migrate/internal/status/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/store/login"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
+	"github.com/loopx-project/loopx-migrate/internal/store/sqlitestore"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 
 // Options say which Goal to open and how. The zero value opens the only Goal of the registry
@@ -76,7 +77,7 @@ type Options struct {
 
 func (o Options) environment() (fence.Surroundings, error) {
 	if o.Surroundings == nil {
-		return goals.Environment()
+		return locate.Environment()
 	}
 	return *o.Surroundings, nil
 }
@@ -85,7 +86,7 @@ func (o Options) environment() (fence.Surroundings, error) {
 //
 //	Act          string  the activity, such as "verify" or "copy"
 //	Done, Total  uint64  commits; Total is 0 if unknown
-type Progress = side.Progress
+type Progress = progress.Report
 
 // Goal is an opened Goal. It holds no lock or connection between calls and need not be closed.
 // Commands on one Goal exclude each other, also across processes. It remembers the registry's entry and the installed
@@ -97,7 +98,7 @@ type Goal struct {
 	// or the fence probe.
 	Flow *cutover.Flow
 	// Found is where [Open] found the Goal, with LoopX's defaults filled in.
-	Found goals.Choice
+	Found locate.Choice
 	// OnProgress, if set, is called while a command reads, copies or compares.
 	OnProgress func(Progress)
 	// OnWait, if set, is told which leases a request with Wait is waiting for.
@@ -112,30 +113,30 @@ type Goal struct {
 // Error describes a failure. Its main fields:
 //
 //	Reason               string     a stable code from docs/errors.md
-//	Kind                 hold.Kind  the exit status of the command line
+//	Kind                 failure.Kind  the exit status of the command line
 //	Holds[i].Code        string     a condition that blocks the request
 //	Holds[i].Record      string     the Todo, lease, operation or file concerned
 //	Holds[i].Acceptable  bool       an Acceptance can lift it
-type Error = hold.Refusal
+type Error = failure.Refusal
 
 // Status is the state of a Goal. Its main fields and methods:
 //
 //	Health.Answer    string             "yes", "no" or "unknown": can agents work?
 //	Health.Summary   string             that answer with its cause, for people
 //	Health.Reason    string             the code of any answer but "yes"
-//	Health.Warnings  []cutover.Warning  what needs attention although it stops nobody
+//	Health.Warnings  []health.Warning  what needs attention although it stops nobody
 //	Health.Err       func() error       the error that the status command exits with, or nil
 //	Verdict.Kind     authority.Kind     the store that is the authority
 //	Next[i].Do       Request            a possible next request, best first
 //	Next[i].Need     string             what to do before it
 //	Idle             bool               nothing has to be done
-type Status = cutover.Status
+type Status = health.Status
 
 // Open finds a Goal by LoopX's rules. If those do not identify exactly one Goal, it uses the project that
 // contains the working directory. It changes nothing.
 func Open(o Options) (*Goal, error) {
 	if o.LockTimeout < 0 {
-		return nil, hold.Refuse(hold.KindUsage, "flag_value", "LockTimeout must not be negative")
+		return nil, failure.Refuse(failure.KindUsage, "flag_value", "LockTimeout must not be negative")
 	}
 	if err := checkServer(pgurl.Conceal(o.Postgres)); err != nil {
 		return nil, asAPIError(err)
@@ -147,8 +148,8 @@ func Open(o Options) (*Goal, error) {
 			set, home, err = inSet, inHome, inErr
 		}
 	}
-	if several, is := errors.AsType[*goals.Several](err); is {
-		return nil, &Error{Kind: hold.KindUsage, Reason: goals.GoalOpen, Sentence: "GoalID must name one Goal", Err: several}
+	if several, is := errors.AsType[*locate.Several](err); is {
+		return nil, &Error{Kind: failure.KindUsage, Reason: locate.GoalOpen, Sentence: "GoalID must name one Goal", Err: several}
 	}
 	if err != nil {
 		return nil, asAPIError(err)
@@ -162,10 +163,10 @@ func Open(o Options) (*Goal, error) {
 	return goal, nil
 }
 
-func (o Options) locateGoal() (*goals.Set, goals.Home, error) {
-	set, err := goals.Open(goals.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile}, o.environment)
+func (o Options) locateGoal() (*locate.Set, locate.Home, error) {
+	set, err := locate.Open(locate.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile}, o.environment)
 	if err != nil {
-		return nil, goals.Home{}, err
+		return nil, locate.Home{}, err
 	}
 	home, err := set.Home(o.GoalID)
 	return set, home, err
@@ -185,10 +186,10 @@ func (o Options) enclosingRegistry() string {
 }
 
 // At is [Open] for a Goal that has been located already. It ignores the options that name a Goal.
-func At(home goals.Home, o Options) *Goal {
+func At(home locate.Home, o Options) *Goal {
 	return &Goal{Flow: &cutover.Flow{
 		Place: home.Place, Folder: manifest.Open(home.Place), Registration: home.Registration,
-		Stores: store.Remembering(), Clock: time.Now, Program: build.Environment().Build(),
+		Stores: stores.Remembering(), Clock: time.Now, Program: evidence.CurrentEnvironment().Build(),
 		LockWait:  cmp.Or(o.LockTimeout, 30*time.Second),
 		Principal: manifest.Principal(), Actor: o.Actor, Server: pgurl.Conceal(o.Postgres), Tenant: o.Tenant,
 		LoopX: &loopx.Installation{Program: o.LoopX, SkipCheck: o.SkipLoopXCheck, AdmitsSQLite: sqlitestore.AdmittedByLoopX},
@@ -213,7 +214,7 @@ func (g *Goal) status(ctx context.Context, examine func(*cutover.Flow, context.C
 	flow, release := g.flowWithConnectionPool()
 	defer release()
 	g.allowHookLogin(flow)
-	flow.Stores = store.Memoized(flow.Stores)
+	flow.Stores = stores.Memoized(flow.Stores)
 	// Recording is part of the reading, so that a repetition corrects a record which a move has overtaken.
 	examineAndRecord := func(ctx context.Context) (Status, error) {
 		s, err := examine(flow, ctx)
@@ -223,7 +224,7 @@ func (g *Goal) status(ctx context.Context, examine func(*cutover.Flow, context.C
 		}
 		// Agents would be refused for lacking the commits of a hidden store, or of a copy of their database.
 		if !hiddenstore.Exists(flow.Place, flow.Registration) && !health.DatabaseOf(s.Health).MayBeCopy() {
-			_ = side.SaveLastSeen(ctx, flow.Goal(), newest) // status must work on a read-only disk
+			_ = storeops.SaveLastSeen(ctx, flow.Goal(), newest) // status must work on a read-only disk
 		}
 		return s, nil
 	}
@@ -234,8 +235,8 @@ func (g *Goal) status(ctx context.Context, examine func(*cutover.Flow, context.C
 // allowHookLogin lets the flow of a reading command fall back to the hook's login, unless the caller has given a URL
 // or its own stores.
 func (g *Goal) allowHookLogin(flow *cutover.Flow) {
-	if _, isDefault := g.Flow.Stores.(store.Opener); isDefault && flow.Server == "" {
-		flow.Stores = plain.CurrentUser().WithFallback(flow.Stores, login.Read)
+	if _, isDefault := g.Flow.Stores.(stores.Opener); isDefault && flow.Server == "" {
+		flow.Stores = hook.CurrentUser().WithFallback(flow.Stores, login.Read)
 	}
 }
 
@@ -244,5 +245,5 @@ func asAPIError(err error) error {
 	if _, is := errors.AsType[*Error](err); is || err == nil {
 		return err
 	}
-	return hold.AsRefusal(err)
+	return failure.AsRefusal(err)
 }

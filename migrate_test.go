@@ -12,8 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/follow"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/engine/follow"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -59,7 +60,7 @@ func TestBadRequestsHaveNoEffect(t *testing.T) {
 		"no command":                {func(_ *cutover.Flow, r *migrate.Request) { r.Command = "" }, "unknown_command"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			goal, r := open(t), migrate.Request{Command: cutover.CommandFreeze, To: toSQLite.To, OperationID: "op", PlanDigest: "sha256:0"}
+			goal, r := open(t), migrate.Request{Command: request.CommandFreeze, To: toSQLite.To, OperationID: "op", PlanDigest: "sha256:0"}
 			c.spoil(goal.Flow, &r)
 			before := fixture.TreeHash(t, goal.Flow.Place.Root())
 			for _, r.Execute = range []bool{false, true} {
@@ -103,7 +104,7 @@ func TestFlowNeedsNoClockAndNoProbes(t *testing.T) {
 func TestFollowIsDispatched(t *testing.T) {
 	t.Parallel()
 	goal := open(t)
-	preview, err := goal.Run(t.Context(), migrate.Request{Command: cutover.CommandImport, To: toSQLite.To, Follow: true, For: time.Hour})
+	preview, err := goal.Run(t.Context(), migrate.Request{Command: request.CommandImport, To: toSQLite.To, Follow: true, For: time.Hour})
 	require.NoError(t, err)
 	_, err = goal.Flow.Run(t.Context(), preview.Next[0].Do)
 	refused(t, err, "flag_without_effect")

@@ -4,20 +4,20 @@ import (
 	"context"
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/beside"
-	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/engine/prune"
 )
 
 // Prune is the Request.Command that removes old stores whose commits are all in the authority. Request.Free
-// names them, as [beside.Leftovers] lists them. Without names, the plan includes every store that can be
+// names them, as [prune.Leftovers] lists them. Without names, the plan includes every store that can be
 // removed, and also the original store if the hold rollback_given_up is accepted.
-const Prune = beside.CommandPrune
+const Prune = prune.CommandPrune
 
 func runPrune(ctx context.Context, flow *cutover.Flow, r Request) (Result, error) {
 	if len(r.Free) > 0 || r.Execute { // only a preview picks the stores, so none is removed without being shown
-		return beside.Prune(ctx, flow, r, r.Free)
+		return prune.Run(ctx, flow, r, r.Free)
 	}
-	all, err := beside.Leftovers(ctx, flow)
+	all, err := prune.Leftovers(ctx, flow)
 	if err != nil {
 		return Result{}, err
 	}
@@ -28,5 +28,5 @@ func runPrune(ctx context.Context, flow *cutover.Flow, r Request) (Result, error
 			names = append(names, l.Name)
 		}
 	}
-	return beside.Prune(ctx, flow, r, names)
+	return prune.Run(ctx, flow, r, names)
 }

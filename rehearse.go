@@ -10,26 +10,23 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/build"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/hiddenstore"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/hook"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
-	"github.com/loopx-project/loopx-migrate/internal/stores/hiddenstore"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
-	"github.com/loopx-project/loopx-migrate/internal/verify/rehearsalsetup"
-	"github.com/loopx-project/loopx-migrate/internal/verify/resultfile"
+	"github.com/loopx-project/loopx-migrate/internal/store/login"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/store/sqlitestore"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
-	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 
 // RehearsalOptions say what [Goal.Rehearse] tries. All are optional, and have the defaults of the rehearse command.
@@ -96,7 +93,7 @@ func (g *Goal) rehearse(ctx context.Context, o RehearsalOptions) (RehearsalResul
 		source.Watch = g.OnProgress
 	}
 	// Unlike other commands it uses no gateway, which would take the copies for the Goal that it serves.
-	if opener, is := source.Stores.(store.Opener); is {
+	if opener, is := source.Stores.(stores.Opener); is {
 		pooled := opener.Pooled()
 		defer pooled.Close()
 		source.Stores = pooled
@@ -108,12 +105,12 @@ func (g *Goal) rehearse(ctx context.Context, o RehearsalOptions) (RehearsalResul
 
 	result, err := runRehearsal(ctx, &source, o)
 	if errors.Is(err, context.Canceled) {
-		err = &Error{Kind: hold.KindInterrupted, Reason: "interrupted", Err: err,
+		err = &Error{Kind: failure.KindInterrupted, Reason: "interrupted", Err: err,
 			Sentence: "the rehearsal was stopped and gives no result; the source was only read, and the copies are gone unless they were to be kept"}
 	}
 	names := reason.Options(ctx)
 	if _, isRefusal := errors.AsType[*Error](err); !isRefusal && errors.Is(err, context.DeadlineExceeded) {
-		expired := hold.AsRefusal(err)
+		expired := failure.AsRefusal(err)
 		expired.Sentence = "the time limit set with " + names.Timeout + " was reached"
 		err = expired
 	}
@@ -121,14 +118,14 @@ func (g *Goal) rehearse(ctx context.Context, o RehearsalOptions) (RehearsalResul
 		return RehearsalResult{Copies: result.Copies}, asAPIError(err)
 	}
 	if o.Output != "" {
-		if err := resultfile.Save(result.Report, o.Output, names.Output); err != nil {
+		if err := evidence.SaveResult(result.Report, o.Output, names.Output); err != nil {
 			return result, asAPIError(err)
 		}
 	}
 	if err := checkRehearsalPassed(result.Report, names); err != nil || !o.Strict {
 		return result, err
 	}
-	return result, failures.CheckNoGaps(result.Report, o.Server, names)
+	return result, findings.CheckNoGaps(result.Report, o.Server, names)
 }
 
 func runRehearsal(ctx context.Context, source *cutover.Flow, o RehearsalOptions) (result RehearsalResult, err error) {
@@ -139,12 +136,12 @@ func runRehearsal(ctx context.Context, source *cutover.Flow, o RehearsalOptions)
 	if err != nil {
 		return result, err
 	}
-	deviations, stop, err := rehearsalsetup.SetServer(ctx, source, &config, o.Server)
+	deviations, stop, err := rehearsal.SetServer(ctx, source, &config, o.Server)
 	if err != nil {
 		return result, errors.Join(err, stop())
 	}
 	config.Flow = func(place authority.Place, registration fence.Registration) (*cutover.Flow, error) {
-		flow := newFlowOfCopy(source, goals.Home{Place: place, Registration: registration}, config.Server)
+		flow := newFlowOfCopy(source, locate.Home{Place: place, Registration: registration}, config.Server)
 		if o.Probes != nil {
 			flow.Probes = o.Probes(flow)
 		}
@@ -160,7 +157,7 @@ func runRehearsal(ctx context.Context, source *cutover.Flow, o RehearsalOptions)
 
 func checkRehearsalCanStart(ctx context.Context, source *cutover.Flow, o RehearsalOptions) error {
 	return cmp.Or(checkServer(o.Server), hiddenstore.Check(source.Goal()),
-		resultfile.CheckPath(o.Output, reason.Options(ctx).Output))
+		evidence.CheckResultPath(o.Output, reason.Options(ctx).Output))
 }
 
 // newRehearsalConfig returns a Config that lacks only Server and Flow. It starts and writes nothing.
@@ -173,9 +170,9 @@ func newRehearsalConfig(ctx context.Context, source *cutover.Flow, o RehearsalOp
 		Stores:       source.Stores,
 		Clock:        source.Clock,
 		Watch:        source.Watch,
-		Witness:      rehearsal.Readers{Stores: source.Stores, History: store.Opener{}.Witness},
+		Witness:      rehearsal.Readers{Stores: source.Stores, History: stores.Opener{}.Witness},
 		Database:     func(url string) (*sql.DB, error) { return pgstore.Server{DSN: url}.Database() },
-		Environment:  build.Environment(),
+		Environment:  evidence.CurrentEnvironment(),
 		NoKV:         o.NoKV,
 		Workload:     o.Workload,
 		MaxStall:     max(0, cmp.Or(o.MaxStall, time.Minute)),
@@ -185,29 +182,29 @@ func newRehearsalConfig(ctx context.Context, source *cutover.Flow, o RehearsalOp
 		Output:       o.Output,
 	}
 	c.Environment.SQLite = sqlitestore.Version().Version
-	if c.LoopX, err = rehearsalsetup.ChooseLoopX(ctx, source); err != nil {
+	if c.LoopX, err = rehearsal.ChooseLoopX(ctx, source); err != nil {
 		return c, err
 	}
 	if o.Strict && c.LoopX == nil {
-		return c, rehearsalsetup.RefuseWithoutLoopX(source, reason.Options(ctx))
+		return c, rehearsal.RefuseWithoutLoopX(source, reason.Options(ctx))
 	}
-	if c.Arms, err = rehearsalsetup.ChooseArms(ctx, source, o.Arms); err != nil {
+	if c.Arms, err = rehearsal.ChooseArms(ctx, source, o.Arms); err != nil {
 		return c, err
 	}
-	c.Guard, err = rehearsalsetup.NewGuard(ctx, source, o.Production, o.Server)
+	c.Guard, err = rehearsal.NewGuard(ctx, source, o.Production, o.Server)
 	return c, err
 }
 
 // newFlowOfCopy returns the engine for a copy, which the system user owns. It knows the disposable server, which may
 // be nil, and never the source's.
-func newFlowOfCopy(source *cutover.Flow, home goals.Home, server *rehearsal.Server) *cutover.Flow {
+func newFlowOfCopy(source *cutover.Flow, home locate.Home, server *rehearsal.Server) *cutover.Flow {
 	o := Options{Actor: "rehearsal", LockTimeout: source.LockWait}
 	if server != nil {
 		o.Postgres = server.URL
 		o.Tenant = server.Tenant
 	}
 	flow := At(home, o).Flow
-	flow.Stores = rehearsalsetup.ConfineStores(plain.WithoutFallback(source.Stores), flow.Server)
+	flow.Stores = rehearsal.ConfineStores(hook.WithoutFallback(source.Stores), flow.Server)
 	flow.Clock = source.Clock
 	flow.LoopX = source.LoopX.ByTable() // the rehearsal has its own checks
 	return flow
@@ -219,11 +216,11 @@ func checkRehearsalPassed(report *evidence.Rehearsal, names reason.OptionNames) 
 		return nil
 	}
 	if report.Result != evidence.Incomplete {
-		return hold.Refuse(hold.KindDiffers, "rehearsal_failed", "%s", failures.Summary(report)).
-			WithRemedy(failures.ChooseRemedy(report, names))
+		return failure.Refuse(failure.KindDiffers, "rehearsal_failed", "%s", findings.Summary(report)).
+			WithRemedy(findings.ChooseRemedy(report, names))
 	}
-	cause := failures.WhyIncomplete(report)
-	refusal := hold.Refuse(hold.KindRefused, "rehearsal_incomplete", "nothing differs, but %s", cause)
+	cause := findings.WhyIncomplete(report)
+	refusal := failure.Refuse(failure.KindRefused, "rehearsal_incomplete", "nothing differs, but %s", cause)
 	if len(report.Holds) > 0 {
 		refusal.Holds = report.Holds
 		refusal.Sentence = "it was stopped by the hold " + report.Holds[0].Code

@@ -7,14 +7,14 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/position"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // Request is a command with its arguments. Its main fields:
@@ -27,14 +27,14 @@ import (
 //	HandoffMode     string         for Markdown: "soft_claim", "hard_lease", or "auto" for the suggested one
 //	Wait            time.Duration  for Markdown: how long to wait for active leases
 //	Demand.File     string         the result file of Goal.Rehearse, which a move to PostgreSQL asks for
-type Request = position.Request
+type Request = request.Request
 
 // Target is the store that a migration goes to. A [Cutover] also takes the Kind "legacy", which exports the Goal to its
 // Markdown files. Its main fields:
 //
 //	Kind            authority.Kind  File, SQLite or PostgreSQL; alone it means LoopX's default location
 //	Server, Tenant  string          for PostgreSQL; the defaults are those of the Options
-type Target = position.Target
+type Target = request.Target
 
 // Acceptance lets a request proceed despite a hold. Its main fields:
 //
@@ -44,18 +44,18 @@ type Acceptance = manifest.Accepted
 
 // The usual values of Request.Command. Package cutover names the others.
 const (
-	Cutover  = cutover.CommandCutover
-	Rollback = cutover.CommandRollback
-	Resume   = cutover.CommandResume
-	Abort    = cutover.CommandAbort
+	Cutover  = request.CommandCutover
+	Rollback = request.CommandRollback
+	Resume   = request.CommandResume
+	Abort    = request.CommandAbort
 )
 
 // The values of Request.Command that run a [Cutover] stage by stage, in this order. Only Freeze needs Request.To.
 const (
-	Freeze  = cutover.CommandFreeze
-	Import  = cutover.CommandImport
-	Compare = cutover.CommandCompare
-	Promote = cutover.CommandPromote
+	Freeze  = request.CommandFreeze
+	Import  = request.CommandImport
+	Compare = request.CommandCompare
+	Promote = request.CommandPromote
 )
 
 // The values of Target.Kind.
@@ -71,10 +71,10 @@ func (g *Goal) ParseTarget(text string) (Target, error) {
 		return g.completeTarget(Target{Kind: authority.Kind(text)})
 	}
 	if storename.IsMarkdown(text) {
-		return Target{}, hold.Refuse(hold.KindUsage, "store_url_invalid",
+		return Target{}, failure.Refuse(failure.KindUsage, "store_url_invalid",
 			"a Markdown file cannot be a target: `cutover --to markdown` exports the Goal to its own state file")
 	}
-	at, err := store.Parse(text)
+	at, err := stores.Parse(text)
 	if err = cmp.Or(err, hold.Selectable(at.Kind)); err != nil {
 		return Target{}, asAPIError(err)
 	}
@@ -95,13 +95,13 @@ func (g *Goal) completeTarget(t Target) (Target, error) {
 	}
 	if t.Kind != PostgreSQL {
 		if t.Server != "" || t.Tenant != "" {
-			return t, hold.Refuse(hold.KindUsage, "flag_without_effect", "only a PostgreSQL target has a server and a tenant")
+			return t, failure.Refuse(failure.KindUsage, "flag_without_effect", "only a PostgreSQL target has a server and a tenant")
 		}
 		return t, nil
 	}
 	t.Server, t.Tenant = cmp.Or(pgurl.Conceal(t.Server), g.Flow.Server), cmp.Or(t.Tenant, g.Flow.Tenant)
 	if t.Server == "" {
-		return t, hold.Refuse(hold.KindUsage, "store_url_invalid",
+		return t, failure.Refuse(failure.KindUsage, "store_url_invalid",
 			"no PostgreSQL server is configured: set LOOPX_MIGRATE_POSTGRES to its URL, which may have a password, or give --to postgres://HOST/DATABASE without one")
 	}
 	return t, checkServer(t.Server)
@@ -111,9 +111,9 @@ func checkServer(url string) error {
 	if url == "" {
 		return nil
 	}
-	at, err := store.Parse(url)
+	at, err := stores.Parse(url)
 	if err == nil && at.Server == "" {
-		return hold.Refuse(hold.KindUsage, "store_url_invalid", "a PostgreSQL server is named as postgres://HOST/DATABASE")
+		return failure.Refuse(failure.KindUsage, "store_url_invalid", "a PostgreSQL server is named as postgres://HOST/DATABASE")
 	}
 	return err
 }
@@ -125,11 +125,11 @@ func (g *Goal) completeRequest(r Request) (_ Request, err error) {
 	}
 	switch {
 	case r.To != Target{} && slices.Contains([]string{Rollback, Abort, Resume, Promote}, r.Command):
-		return r, hold.Refuse(hold.KindUsage, "flag_without_effect", "%s takes no target; the manifest names both stores", r.Command)
+		return r, failure.Refuse(failure.KindUsage, "flag_without_effect", "%s takes no target; the manifest names both stores", r.Command)
 	case !storename.KeepsHistory(r.To.Kind) && r.Command != Cutover:
-		return r, hold.Refuse(hold.KindUsage, "store_url_invalid",
+		return r, failure.Refuse(failure.KindUsage, "store_url_invalid",
 			"Markdown files cannot be a target of %s: `cutover --to markdown` exports a Goal to them", r.Command)
-	case r.Command == cutover.CommandGrant:
+	case r.Command == request.CommandGrant:
 		if r.Principal, err = manifest.ParsePrincipal(r.Principal); err != nil {
 			return r, err
 		}
@@ -142,7 +142,7 @@ func (g *Goal) completeRequest(r Request) (_ Request, err error) {
 	r.Accept = slices.Clone(r.Accept)
 	for i, a := range r.Accept {
 		if a.Reason == "" {
-			return r, hold.Refuse(hold.KindUsage, "acceptance_unowned", "accepting the hold %s needs a reason", a.Hold)
+			return r, failure.Refuse(failure.KindUsage, "acceptance_unowned", "accepting the hold %s needs a reason", a.Hold)
 		}
 		r.Accept[i].Owner = cmp.Or(a.Owner, g.Flow.Principal)
 	}

@@ -6,19 +6,21 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/beside"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/follow"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/servertarget"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
-	"github.com/loopx-project/loopx-migrate/internal/stores/hiddenstore"
-	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/internal/engine/adopt"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/engine/follow"
+	"github.com/loopx-project/loopx-migrate/internal/engine/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/hiddenstore"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/sharedgoal"
+	"github.com/loopx-project/loopx-migrate/internal/status/preflight"
+	"github.com/loopx-project/loopx-migrate/internal/status/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/status/servertarget"
+	"github.com/loopx-project/loopx-migrate/internal/status/states"
+	"github.com/loopx-project/loopx-migrate/internal/store/login"
 )
 
 // Plan is the preview of a request. Its main fields:
@@ -38,9 +40,9 @@ type Plan struct {
 //	Phase      manifest.Phase         the migration's phase, such as "promoted" or "rolled_back"
 //	Authority  func() authority.Kind  the store that a move ended in
 //	Downtime   func() time.Duration   how long it kept agents from writing
-//	Health     *cutover.Health        whether agents can work now, as in Status; also set with an error
+//	Health     *health.Health        whether agents can work now, as in Status; also set with an error
 //	Effect     string                 after an error, what the command has changed; empty for nothing
-//	Next       []position.NextStep    after an error, the requests that recover from it, as in Status
+//	Next       []states.NextStep    after an error, the requests that recover from it, as in Status
 type Result = cutover.Result
 
 // Preview verifies the Goal and returns what the request would do. It changes nothing.
@@ -64,7 +66,7 @@ func (g *Goal) Preview(ctx context.Context, r Request) (Plan, error) {
 // interrupted run or returns the stored outcome. Cancelling ctx stops it at a safe point.
 func (g *Goal) Execute(ctx context.Context, plan Plan) (Result, error) {
 	if !plan.execute.Execute {
-		return Result{}, hold.Refuse(hold.KindUsage, "plan_required", "Execute needs a plan that Preview returned without an error")
+		return Result{}, failure.Refuse(failure.KindUsage, "plan_required", "Execute needs a plan that Preview returned without an error")
 	}
 	return g.Run(ctx, plan.execute)
 }
@@ -88,7 +90,7 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	if r.Command == Prune || r.Command == Export && !r.HandOver {
 		ctx = reconcile.WithBriefWaits(ctx)
 	}
-	previewsTarget := !r.Execute && r.Command != cutover.CommandAdopt // adopt --to names where the Goal already is
+	previewsTarget := !r.Execute && r.Command != request.CommandAdopt // adopt --to names where the Goal already is
 	if previewsTarget {
 		if err := servertarget.Check(ctx, *flow.Goal(), r.To.Server, r.To.Tenant); err != nil {
 			return refuseTargetServer(ctx, flow, r, err)
@@ -103,7 +105,7 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	if previewsTarget {
 		flow.Server = g.Flow.Server // the Goal's health does not depend on a target that was only previewed
 	}
-	flow.Stores = store.Memoized(flow.Stores)
+	flow.Stores = stores.Memoized(flow.Stores)
 	result, err = flow.Conclude(ctx, r, result, err)
 	if r.Command == Restore && err != nil {
 		result = transfer.AfterRefusal(flow, result)
@@ -135,17 +137,17 @@ func checkForHiddenStore(flow *cutover.Flow, r Request) error {
 // refuseTargetServer ends the preview of a move from PostgreSQL to a target that is not known to be the same store. It
 // reports the Goal's health in its own database, unless that does not let this command in.
 func refuseTargetServer(ctx context.Context, flow *cutover.Flow, r Request, err error) (Result, error) {
-	toSQLite := cutover.NextStep{
+	toSQLite := states.NextStep{
 		Do: Request{Command: Cutover, To: Target{Kind: SQLite}, MaxStall: r.MaxStall}, Ends: SQLite,
 	}
-	toSQLite.Need = hold.AsRefusal(err).Remedy
+	toSQLite.Need = failure.AsRefusal(err).Remedy
 	if servertarget.Check(ctx, *flow.Goal(), flow.Server, "") != nil {
 		flow.Server = ""
 		toSQLite.Need += "; put the URL of the Goal's present database back into LOOPX_MIGRATE_POSTGRES or --postgres"
 	}
 	var result Result
-	if hold.AsRefusal(err).Reason == servertarget.ReasonOtherStore {
-		result.Next = []cutover.NextStep{toSQLite}
+	if failure.AsRefusal(err).Reason == servertarget.ReasonOtherStore {
+		result.Next = []states.NextStep{toSQLite}
 	}
 	if seen, unread := flow.ReadState(ctx); unread == nil && seen.Observation.SelectedErr == nil {
 		result, err = flow.Conclude(ctx, r, result, err)
@@ -159,7 +161,7 @@ func (g *Goal) flowWithConnectionPool() (_ *cutover.Flow, release func()) {
 	if g.OnProgress != nil {
 		flow.Watch = g.OnProgress
 	}
-	opener, is := flow.Stores.(store.Opener)
+	opener, is := flow.Stores.(stores.Opener)
 	if !is {
 		return &flow, func() {}
 	}
@@ -188,13 +190,13 @@ func (g *Goal) dispatchRequest(ctx context.Context, flow *cutover.Flow, r Reques
 	switch r.Command {
 	case Resume:
 		return flow.Resume(ctx, r)
-	case cutover.CommandAdopt:
-		return beside.Adopt(ctx, flow, r)
+	case request.CommandAdopt:
+		return adopt.Run(ctx, flow, r)
 	case Prune:
 		return runPrune(ctx, flow, r)
-	case cutover.CommandGrant, cutover.CommandRevoke:
+	case request.CommandGrant, request.CommandRevoke:
 		return flow.ChangeGrants(ctx, r)
-	case cutover.CommandUpgradeHead, cutover.CommandRebind:
+	case request.CommandUpgradeHead, request.CommandRebind:
 		return flow.ChangeHead(ctx, r)
 	case cutover.CommandProject:
 		return flow.Project(ctx, r)
@@ -203,10 +205,10 @@ func (g *Goal) dispatchRequest(ctx context.Context, flow *cutover.Flow, r Reques
 		if lost, err := isRollbackFromLostServer(ctx, flow, r); err != nil {
 			return Result{}, err
 		} else if lost {
-			return beside.Adopt(ctx, flow, r)
+			return adopt.Run(ctx, flow, r)
 		}
 	}
-	if err := beside.AwaitQuiet(ctx, flow, r, orNoOp(g.OnWait)); err != nil {
+	if err := cutover.AwaitQuiet(ctx, flow, r, orNoOp(g.OnWait)); err != nil {
 		return Result{}, err
 	}
 	if r.Follow {

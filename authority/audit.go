@@ -8,7 +8,7 @@ import (
 	"hash"
 	"strconv"
 
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
 )
 
 // Trail accumulates the result of a running audit: it passes each verified row to the visitor and adds it to the

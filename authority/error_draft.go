@@ -3,7 +3,7 @@ package authority
 import (
 	"errors"
 
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
 )
 
 // Draft is an incomplete *Error, returned by the inner layers of a store. Speaker.Answer adds the verb, the kind

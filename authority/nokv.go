@@ -1,6 +1,6 @@
 package authority
 
-import "github.com/loopx-project/loopx-migrate/authority/canonical"
+import "github.com/loopx-project/loopx-migrate/internal/canonical"
 
 // NoKVSchema is the schema_version of a Goal's document in NoKV.
 const NoKVSchema = "loopx_nokv_authority_store_v0"

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
 )
 
 // Offer is a commit request in canonical form.

@@ -11,20 +11,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 )
 
-// Candidate is a store that is still being filled with the source's history.
-type Candidate interface {
-	// Head returns the cursor and state digest of the newest durable row, or zero values if there is none.
-	Head(ctx context.Context) (authority.Cursor, authority.Digest, error)
-	// Append adds the next row in cursor order. The row may not be durable until Flush.
-	Append(ctx context.Context, row authority.Row) error
-	// Flush makes every appended row durable.
-	Flush(ctx context.Context) error
-	// Seal flushes the candidate and leaves it as a single file, without auxiliary files, so that it can
-	// be moved.
-	Seal(ctx context.Context) error
-	Close() error
-}
-
 // DivergedError reports that a candidate's history differs from the source's.
 type DivergedError struct {
 	Cursor authority.Cursor
@@ -50,7 +36,7 @@ func Copy(
 	ctx context.Context,
 	source authority.Auditor,
 	from *authority.Bookmark,
-	to Candidate,
+	to authority.Candidate,
 	watch Watch,
 ) (authority.Lineage, error) {
 	if source == nil || to == nil {

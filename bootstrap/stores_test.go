@@ -12,9 +12,9 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/bootstrap"
+	"github.com/loopx-project/loopx-migrate/internal/store/filestore"
+	"github.com/loopx-project/loopx-migrate/internal/store/sqlitestore"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/store/filestore"
-	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 
 const goal = "harbour-crane"

@@ -12,15 +12,15 @@ import (
 	"os"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
-	"github.com/loopx-project/loopx-migrate/internal/stores/progress"
+	"github.com/loopx-project/loopx-migrate/internal/store/checksum"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/internal/verify/checksum"
 )
 
 var (
-	_ authority.Auditor      = (*Archive)(nil)
-	_ capability.Checksummer = (*Archive)(nil)
+	_ authority.Auditor  = (*Archive)(nil)
+	_ driver.Checksummer = (*Archive)(nil)
 )
 
 // Archive is an archive that is open for reading. It is safe for concurrent use. Each audit reads and

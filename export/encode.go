@@ -7,8 +7,8 @@ import (
 	"hash"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/internal/verify/digestcache"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/store/digestcache"
 )
 
 // FindingRevisions is the code of the finding that an archive's provider revisions were not checked.

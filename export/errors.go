@@ -6,7 +6,7 @@ import (
 	"io/fs"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
 )
 
 // KindArchive is the kind of store in this package's errors, whichever kind the archive was exported from.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/export"
-	"github.com/loopx-project/loopx-migrate/store/filestore"
+	"github.com/loopx-project/loopx-migrate/internal/store/filestore"
 )
 
 // Export a journal, verify the archive, and detect an edited receipt in it.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/store/filestore"
+	"github.com/loopx-project/loopx-migrate/internal/store/filestore"
 )
 
 const exampleIdentity = "file:0123456789abcdef0123456789abcdef"

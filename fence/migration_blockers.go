@@ -14,10 +14,10 @@ import (
 	"syscall"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
-	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
 // Remark is a condition in LoopX's other files for a Goal that blocks a migration. It becomes a hold.
@@ -101,14 +101,14 @@ func checkSharedGoalID(place authority.Place, registered Registration) []Remark 
 // store. Without a writer fence, the project was cloned or the runtime root was restored from an older
 // backup.
 func checkStateFileWatermarks(registered Registration) []Remark {
-	state, err := legacy.ReadState(registered.StateFile)
+	state, err := markdown.ReadState(registered.StateFile)
 	if err != nil {
 		return nil // reported when the files are loaded
 	}
 	if !bytes.Contains(state, []byte(" provider_revision=")) {
 		return nil // avoid parsing a file that has no watermark
 	}
-	marks, err := legacy.Watermarks(state)
+	marks, err := markdown.Watermarks(state)
 	if err != nil || len(marks) == 0 {
 		return nil
 	}

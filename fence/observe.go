@@ -9,8 +9,8 @@ import (
 	"os"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/store/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
 )
 
 // Observation is the state of a Goal's writer fence, selector and local stores, as read from disk.

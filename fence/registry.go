@@ -7,9 +7,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
+	"github.com/loopx-project/loopx-migrate/internal/format/registry"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
-	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
 // Registration is one Goal's entry in LoopX's registry, with its paths resolved.
@@ -155,7 +155,7 @@ func (r *Registry) Goal(id string) (Registration, error) {
 		return Registration{}, err
 	}
 	ownEntry := fmt.Appendf(nil, `{"goals":[%s]}`, entry.fields.JSON())
-	if more, ok := legacy.RegistryEntry(ownEntry, id, found.Project); ok {
+	if more, ok := markdown.RegistryEntry(ownEntry, id, found.Project); ok {
 		found.EventLogs = more.EventLogs
 		found.Agents = more.Agents
 	}

@@ -10,8 +10,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/records"
-	"github.com/loopx-project/loopx-migrate/internal/records/fenceid"
+	"github.com/loopx-project/loopx-migrate/internal/format/fenceid"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
@@ -35,7 +34,7 @@ func FrozenBy(m *manifest.Manifest) (Frozen, error) {
 		Original:      m.Selector,
 		From:          m.Source.Kind,
 	}
-	if !records.IsPromotionFinished(m) {
+	if !manifest.IsPromotionFinished(m) {
 		return f, nil
 	}
 	text, err := SelectionText(Selection{

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/records/versioned"
+	"github.com/loopx-project/loopx-migrate/internal/format/versioned"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 

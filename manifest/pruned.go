@@ -3,7 +3,7 @@ package manifest
 import (
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/internal/records/fact"
+	"github.com/loopx-project/loopx-migrate/internal/format/fact"
 )
 
 // A prune of the current migration's files is recorded as an ordinary step, so the manifest needs no extra

@@ -11,8 +11,8 @@ import (
 	"strconv"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/format/jsondiff"
 )
 
 // listEntry is one item of a consumer's list: a Todo id and the fields that the consumer reads.

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/verify/commitdiff"
+	"github.com/loopx-project/loopx-migrate/internal/format/commitdiff"
 )
 
 // differingCommit is the first commit in which two arms differ. Later differences usually follow from it.

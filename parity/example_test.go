@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/store/filestore"
 	"github.com/loopx-project/loopx-migrate/parity"
-	"github.com/loopx-project/loopx-migrate/store/filestore"
 )
 
 // Compare three stores that have the same head. One has a different receipt, and

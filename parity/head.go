@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/internal/verify/commitdiff"
-	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/format/commitdiff"
+	"github.com/loopx-project/loopx-migrate/internal/format/jsondiff"
 )
 
 // compareHeads compares the newest states. If they differ, it lists the differing fields of each Todo and

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 )
 
 // checkReusedOperationIDs checks that each store reports a conflict when its first, middle and last operation ids
@@ -73,7 +73,7 @@ func (c *comparison) checkReusedOperationID(ctx context.Context, s *armState, af
 // operationAfter returns the operation id of the row after a cursor, or "" if there is none. It saves a
 // round trip if the view has cached its last operation id.
 func (s *armState) operationAfter(ctx context.Context, after authority.Cursor) (string, error) {
-	if view, ok := s.View.(capability.LastOperationReader); ok && after+1 == s.end {
+	if view, ok := s.View.(driver.LastOperationReader); ok && after+1 == s.end {
 		return view.LastOperation(), nil
 	}
 	page, err := s.View.Scan(ctx, after, 1)

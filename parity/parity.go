@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
 )
 
 // Arm is one store in a comparison. It has either a View or only a Head.

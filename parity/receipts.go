@@ -6,8 +6,8 @@ import (
 	"errors"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
-	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
+	"github.com/loopx-project/loopx-migrate/internal/format/jsondiff"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 )
 
 // compareReceipts looks up an operation's receipt on every arm, and compares it with the arm's scanned row
@@ -73,7 +73,7 @@ func (s *armState) lookUpReceipt(ctx context.Context, id string) (authority.Rece
 // prefetchReceipts fetches the receipts of a page in one call, if the view supports that. Receipts that it
 // omits or fails to fetch are later looked up one by one.
 func (s *armState) prefetchReceipts(ctx context.Context, page []authority.Transaction) map[string]authority.Receipt {
-	view, can := s.View.(capability.ReceiptBatchReader)
+	view, can := s.View.(driver.ReceiptBatchReader)
 	if !can {
 		return nil
 	}

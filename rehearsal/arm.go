@@ -11,16 +11,20 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/coordination"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/format/coordination"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // role says how the rehearsal treats an arm.
@@ -44,7 +48,7 @@ type arm struct {
 	base     authority.Cursor // the store's last cursor before the workload
 	work     workloadResult
 	failed   bool
-	view     *side.Arm // open while the arms are compared, after the workload
+	view     *storeops.Arm // open while the arms are compared, after the workload
 	facts    evidence.RehearsedArm
 	copyRate rateSampler
 	files    *filesStore // what the workload wrote to Markdown files; nil for a store
@@ -99,7 +103,7 @@ func (r *run) createArms(ctx context.Context) error {
 		case kind == authority.KindLegacy:
 			a.role = rendered
 		case kind == authority.KindPostgreSQL && r.Server == nil:
-			return hold.Refuse(hold.KindUsage, "server_required",
+			return failure.Refuse(failure.KindUsage, "server_required",
 				"a postgresql arm needs a server for copies")
 		case !fence.Selects(kind):
 			a.role = copyOnly
@@ -112,13 +116,13 @@ func (r *run) createArms(ctx context.Context) error {
 			return err
 		}
 		if a.role == copyOnly {
-			if err := a.checkCapacity(ctx, r.source, r.storeRef(a.goalCopy, a.kind, side.AccessReadOnly)); err != nil {
+			if err := a.checkCapacity(ctx, r.source, r.storeRef(a.goalCopy, a.kind, driver.AccessReadOnly)); err != nil {
 				return err
 			}
 		}
 	}
 	if len(r.migratedArms()) == 0 {
-		return hold.Refuse(hold.KindUsage, "arm_required",
+		return failure.Refuse(failure.KindUsage, "arm_required",
 			"no arm would be migrated: %s names no store that the Goal can move to from %s", option, r.kind.Called()).
 			WithRemedy("add " + nameOtherStores(r.kind) + " to " + option)
 	}
@@ -176,7 +180,7 @@ func (r *run) createArm(ctx context.Context, a *arm) (err error) {
 		return err
 	}
 	a.flow.Clock = func() time.Time { return r.Clock().Add(r.clockOffset) }
-	a.flow.Watch = func(p side.Progress) {
+	a.flow.Watch = func(p progress.Report) {
 		a.copyRate.addSample(r.now(), p)
 		if r.Watch != nil {
 			r.Watch(p)
@@ -236,20 +240,20 @@ func (r *run) migrateArms(ctx context.Context) error {
 		r.noteUnchecked("promotion and rollback of arm "+a.name,
 			"LoopX's selector does not take such a store: its history was copied there")
 		r.noteUnchecked("witness of arm "+a.name, "it has no reader of its own for such a store")
-		to := r.storeRef(a.goalCopy, a.kind, side.AccessWrite)
+		to := r.storeRef(a.goalCopy, a.kind, driver.AccessWrite)
 		if err := r.runPhase(ctx, a, "copy", func() error { return a.copyFrom(ctx, r.source, to) }); err != nil {
 			return err
 		}
 	}
 	for _, a := range r.migratedArms() {
-		to := cutover.Target{Kind: a.kind}
+		to := request.Target{Kind: a.kind}
 		if a.kind == authority.KindPostgreSQL {
 			to.Server = r.Server.URL
 			to.Tenant = r.Server.Tenant
 			a.flow.Server = r.Server.URL
 		}
-		request := cutover.Request{
-			Command:        cutover.CommandCutover,
+		request := request.Request{
+			Command:        request.CommandCutover,
 			To:             to,
 			MaxStall:       r.MaxStall,
 			WritersStopped: r.kind == authority.KindLegacy,
@@ -264,7 +268,7 @@ func (r *run) migrateArms(ctx context.Context) error {
 	return nil
 }
 
-func (r *run) cutOver(ctx context.Context, a *arm, request cutover.Request) error {
+func (r *run) cutOver(ctx context.Context, a *arm, request request.Request) error {
 	r.reportActivity("cut_over", a)
 	result, err := r.previewAndExecute(ctx, a, request)
 	if err != nil {
@@ -293,10 +297,10 @@ func (r *run) cutOver(ctx context.Context, a *arm, request cutover.Request) erro
 
 // previewAndExecute runs a command on an arm as an operator would. It accepts the acceptable holds, which
 // is harmless on a copy, and notes them for the report.
-func (r *run) previewAndExecute(ctx context.Context, a *arm, request cutover.Request) (cutover.Result, error) {
+func (r *run) previewAndExecute(ctx context.Context, a *arm, request request.Request) (cutover.Result, error) {
 	request.OperationID = r.ID + "-" + request.Command // the same in every arm, because an import stores it in its row
 	preview, err := a.flow.Run(ctx, request)
-	refusal, is := errors.AsType[*hold.Refusal](err)
+	refusal, is := errors.AsType[*failure.Refusal](err)
 	if is && len(refusal.Holds) > 0 && !slices.ContainsFunc(refusal.Holds, a.isEndedBy) {
 		for _, h := range refusal.Holds {
 			request.Accept = append(request.Accept, acceptHoldOnCopy(h.Code, h.Record))
@@ -318,7 +322,7 @@ func (r *run) previewAndExecute(ctx context.Context, a *arm, request cutover.Req
 // command would wait for.
 func (r *run) arisesOnlyOnCopy(h hold.Hold) bool {
 	todo, _, _ := strings.Cut(h.Record, ".")
-	isNew := strings.HasPrefix(todo, "todo_") && !r.sourceTodos[todo] && h.Code == legacy.CodeFieldNotHeld
+	isNew := strings.HasPrefix(todo, "todo_") && !r.sourceTodos[todo] && h.Code == markdown.CodeFieldNotHeld
 	return isNew || strings.HasPrefix(todo, syntheticTodoPrefix) || slices.Contains(r.leasedTodos, h.Record)
 }
 
@@ -334,7 +338,7 @@ type rateSampler struct {
 }
 
 // addSample processes a progress report. It adds a point at most every quarter of a second.
-func (c *rateSampler) addSample(now time.Time, p side.Progress) {
+func (c *rateSampler) addSample(now time.Time, p progress.Report) {
 	if p.Act != "copy" {
 		return
 	}

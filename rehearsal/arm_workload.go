@@ -6,8 +6,9 @@ import (
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
 )
 
 // runWorkloads runs the workload on every healthy arm, and reports latencies and growth.
@@ -76,7 +77,7 @@ func (r *run) runWorkloadConcurrently(ctx context.Context, arms []*arm) []eviden
 
 func (r *run) reportWorkProgress(a *arm, done int) {
 	if r.Watch != nil {
-		r.Watch(side.Progress{Act: "work", Arm: a.name, Done: uint64(done), Total: uint64(len(r.workload.Operations))})
+		r.Watch(progress.Report{Act: "work", Arm: a.name, Done: uint64(done), Total: uint64(len(r.workload.Operations))})
 	}
 }
 
@@ -94,7 +95,7 @@ func (r *run) runWorkload(ctx context.Context, a *arm, h workloadRunner) (err er
 		a.files = store
 		return err
 	}
-	ref := r.storeRef(a.goalCopy, a.kind, side.AccessWrite)
+	ref := r.storeRef(a.goalCopy, a.kind, driver.AccessWrite)
 	store, err := r.Stores.Open(ctx, ref)
 	if err != nil {
 		return err

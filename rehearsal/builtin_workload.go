@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/coordination"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/format/coordination"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 // DefaultOperations is the default length of the built-in workload.
@@ -62,9 +62,9 @@ func findTodosWithUnfitRules(projection authority.Canonical) map[string]bool {
 		return nil
 	}
 	unfit := map[string]bool{}
-	_, findings := legacy.Fit(nil, projection, nil)
+	_, findings := markdown.Fit(nil, projection, nil)
 	for _, f := range findings {
-		if f.Weight == legacy.Blocking && f.Code != reason.ValidationMissing { // no command was given to Fit
+		if f.Weight == markdown.Blocking && f.Code != reason.ValidationMissing { // no command was given to Fit
 			unfit[f.TodoID] = true
 		}
 	}

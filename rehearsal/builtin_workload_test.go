@@ -9,10 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
 var workloadStart = time.Date(2026, 11, 3, 9, 0, 0, 0, time.UTC)
@@ -29,7 +29,7 @@ func markdownGoal(t *testing.T, name, mode string) goalCopy {
 	goal := goalCopy{dir: dir, place: place, registration: registration}
 	files, err := goal.loadFiles()
 	require.NoError(t, err)
-	require.NoError(t, goal.writeFiles(legacy.Returned{State: legacy.InMode(files.State, mode)}))
+	require.NoError(t, goal.writeFiles(markdown.Returned{State: markdown.InMode(files.State, mode)}))
 	return goal
 }
 

@@ -6,21 +6,21 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
-	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
 // differenceCodes are the stored codes of the differences in LoopX's answers.
 var differenceCodes = map[check.Change]string{
 	check.NoChange:      "loopx_differs",
-	check.DerivedMember: failures.DerivedMemberDiffers,
-	check.OtherAdvice:   failures.AdviceDiffers,
-	check.BetterHealth:  failures.HealthImproves,
-	check.UnboundAction: failures.NextActionUnbound,
-	check.InferredClass: failures.TaskClassInferred,
+	check.DerivedMember: findings.DerivedMemberDiffers,
+	check.OtherAdvice:   findings.AdviceDiffers,
+	check.BetterHealth:  findings.HealthImproves,
+	check.UnboundAction: findings.NextActionUnbound,
+	check.InferredClass: findings.TaskClassInferred,
 }
 
 // findKnownChanges returns the Todo to which the Markdown arm binds Next Action, and the Todos whose task class its
@@ -33,7 +33,7 @@ func (p readerCopies) findKnownChanges() (bound string, reclassified []string, e
 	if err != nil {
 		return "", nil, err
 	}
-	goal := legacy.Inspect(files, farFuture)
+	goal := markdown.Inspect(files, farFuture)
 	for _, r := range goal.Reclassifications() {
 		reclassified = append(reclassified, r.Row.TodoID)
 	}
@@ -67,8 +67,8 @@ func (n *namedChanges) takeFrom(c *check.Comparison, command string, arms []stri
 			Code:     differenceCodes[d.Change],
 			TodoID:   d.TodoID,
 			Field:    command + ": " + d.Field,
-			Values:   map[string]string{failures.InMarkdown: d.Want, failures.InStore: d.Got},
-			Readable: map[string]string{failures.InMarkdown: d.WantText, failures.InStore: d.GotText},
+			Values:   map[string]string{findings.InMarkdown: d.Want, findings.InStore: d.Got},
+			Readable: map[string]string{findings.InMarkdown: d.WantText, findings.InStore: d.GotText},
 		})
 	}
 }
@@ -107,11 +107,11 @@ func (r *run) reportChanges(n namedChanges) {
 	}
 	var notes []string
 	if !n.adviceMayDiffer {
-		notes = []string{failures.NoCauseOfAdvice}
+		notes = []string{findings.NoCauseOfAdvice}
 	}
 	r.report.Verdicts = append(r.report.Verdicts, evidence.CheckVerdict{
 		By:          byLoopX,
-		Check:       failures.CheckChanges,
+		Check:       findings.CheckChanges,
 		Arms:        n.arms,
 		Outcome:     parity.Differs,
 		Compared:    count,

@@ -10,7 +10,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 )
@@ -131,7 +131,7 @@ func cloneSource(
 		}
 		time.Sleep(copyRetryPause)
 	}
-	return goalCopy{}, nil, hold.Refuse(hold.KindUnreachable, "source_busy",
+	return goalCopy{}, nil, failure.Refuse(failure.KindUnreachable, "source_busy",
 		"the source was written to during every copy, so no copy is consistent: %s changed",
 		nameSourceFiles(registration, changed))
 }
@@ -139,7 +139,7 @@ func cloneSource(
 // wrapCopyError converts a linkError to a refusal, and returns other errors unchanged.
 func wrapCopyError(err error) error {
 	if link, is := errors.AsType[*linkError](err); is {
-		return hold.Refuse(hold.KindRefused, "source_holds_link",
+		return failure.Refuse(failure.KindRefused, "source_holds_link",
 			"a copied link would still point to the source: %s is not a regular file", link.rel)
 	}
 	return err

@@ -8,11 +8,12 @@ import (
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/parity"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // Names of the checks that this package makes itself.
@@ -28,7 +29,7 @@ const (
 )
 
 // storeSizeFunc returns a function that measures a store's files in bytes, or nil for a store in a server.
-func storeSizeFunc(ref side.Ref) func() (int64, error) {
+func storeSizeFunc(ref driver.Ref) func() (int64, error) {
 	if ref.Path == "" {
 		return nil
 	}
@@ -48,7 +49,7 @@ func storeSizeFunc(ref side.Ref) func() (int64, error) {
 }
 
 // closeAll closes the views. It ignores errors, because they were only read.
-func closeAll(all []*side.Arm) {
+func closeAll(all []*storeops.Arm) {
 	for _, o := range all {
 		_ = o.Close()
 	}
@@ -56,13 +57,13 @@ func closeAll(all []*side.Arm) {
 
 // openViews opens a view of each arm's store, concurrently because each view verifies its store. The caller
 // must close all of them, even if some failed to open.
-func (r *run) openViews(ctx context.Context, arms []*arm, at func(*arm) side.Ref) ([]*side.Arm, []error) {
-	all := make([]*side.Arm, len(arms))
+func (r *run) openViews(ctx context.Context, arms []*arm, at func(*arm) driver.Ref) ([]*storeops.Arm, []error) {
+	all := make([]*storeops.Arm, len(arms))
 	errs := make([]error, len(arms))
 	var views sync.WaitGroup
 	for i, a := range arms {
-		all[i] = &side.Arm{Arm: parity.Arm{Name: a.name}}
-		views.Go(func() { errs[i] = all[i].Open(ctx, &side.Goal{Stores: r.Stores}, at(a)) })
+		all[i] = &storeops.Arm{Arm: parity.Arm{Name: a.name}}
+		views.Go(func() { errs[i] = all[i].Open(ctx, &storeops.Goal{Stores: r.Stores}, at(a)) })
 	}
 	views.Wait()
 	return all, errs
@@ -72,8 +73,8 @@ func (r *run) openViews(ctx context.Context, arms []*arm, at func(*arm) side.Ref
 // comparisons until closeViews. It returns the error for each arm that could not be opened.
 func (r *run) ensureViews(ctx context.Context, arms []*arm) map[*arm]error {
 	due := slices.DeleteFunc(slices.Clone(arms), func(a *arm) bool { return a.view != nil })
-	all, errs := r.openViews(ctx, due, func(a *arm) side.Ref {
-		return r.storeRef(a.goalCopy, a.kind, side.AccessReadOnly)
+	all, errs := r.openViews(ctx, due, func(a *arm) driver.Ref {
+		return r.storeRef(a.goalCopy, a.kind, driver.AccessReadOnly)
 	})
 	failed := map[*arm]error{}
 	for i, a := range due {
@@ -147,7 +148,7 @@ func (r *run) compareArms(ctx context.Context, arms []*arm, throughFiles bool) (
 		}
 		o := *a.view
 		if throughFiles {
-			o.Projection = legacy.CompatibleName
+			o.Projection = markdown.CompatibleName
 			o.Compatible = func(head authority.Canonical) authority.Canonical { return r.markdownFormOf(a, head) }
 		}
 		if lineage := o.Proved.Lineage(); a.kind != authority.KindLegacy {
@@ -179,7 +180,7 @@ func (r *run) markdownFormOf(a *arm, projection authority.Canonical) authority.C
 	if a.kind != authority.KindLegacy {
 		projection = r.fit.apply(projection)
 	}
-	return legacy.Compatible(projection)
+	return markdown.Compatible(projection)
 }
 
 // addMarkdownReport adds a comparison whose last arm is Markdown files, which have only a head. The other checks
@@ -229,7 +230,7 @@ func (r *run) reportUnreadableArm(ctx context.Context, a *arm, err error) error 
 		return err
 	}
 	a.failed = true
-	refusal := hold.AsRefusal(err)
+	refusal := failure.AsRefusal(err)
 	r.report.Verdicts = append(r.report.Verdicts, evidence.CheckVerdict{
 		By:      byRehearsal,
 		Check:   "arm_readable",
@@ -371,7 +372,7 @@ func (r *run) runIndependentReaders(ctx context.Context) error {
 		}
 		arm := WitnessArm{
 			Name: a.name,
-			Ref:  r.storeRef(a.goalCopy, a.kind, side.AccessReadOnly),
+			Ref:  r.storeRef(a.goalCopy, a.kind, driver.AccessReadOnly),
 		}
 		if a.files != nil {
 			arm.Earlier = a.files.previousFiles
@@ -402,8 +403,8 @@ func (r *run) findFittedFields(ctx context.Context) (map[string][]string, error)
 	if i < 0 || len(r.fit.values) == 0 {
 		return nil, nil
 	}
-	ref := r.storeRef(arms[i].goalCopy, arms[i].kind, side.AccessReadOnly)
-	now, err := side.Query(ctx, r.Stores, ref, side.History.Load)
+	ref := r.storeRef(arms[i].goalCopy, arms[i].kind, driver.AccessReadOnly)
+	now, err := storeops.Query(ctx, r.Stores, ref, authority.History.Load)
 	if err != nil {
 		return nil, err
 	}

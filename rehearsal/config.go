@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/build"
-	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
 )
 
 // Config configures a rehearsal. Place, Stores, Flow and Arms are required. The method Goal.Rehearse of the root
@@ -25,8 +25,8 @@ type Config struct {
 	// Place and Registration locate the source, which is only read.
 	Place        authority.Place
 	Registration fence.Registration
-	// Stores opens the source and the copies; store.Opener does that.
-	Stores side.Drivers
+	// Stores opens the source and the copies; stores.Opener does that.
+	Stores driver.Drivers
 	// SourceServer is the URL of a source in PostgreSQL. If it is empty, the URL from the source's
 	// migration folder is used.
 	SourceServer string
@@ -62,7 +62,7 @@ type Config struct {
 	// Output is the path that the caller will pass to [Save], or empty. Run refuses a path inside production, and
 	// writes no file.
 	Output string
-	Watch  func(side.Progress)
+	Watch  func(progress.Report)
 	// LoopX is run on copies of the arms; nil skips those checks.
 	LoopX *Program
 	// Strict sends LoopX all the requests that it must refuse, instead of the most important ones. Run then
@@ -86,7 +86,7 @@ type Server struct {
 
 // omittedError returns the refusal for a field or an argument that has no safe default.
 func omittedError(user, omitted string) error {
-	return hold.Refuse(hold.KindUsage, "usage", "%s needs %s", user, omitted)
+	return failure.Refuse(failure.KindUsage, "usage", "%s needs %s", user, omitted)
 }
 
 // validate refuses a Config that lacks a required field.
@@ -100,7 +100,7 @@ func (c *Config) validate() error {
 	case c.Flow == nil:
 		omitted = "Config.Flow"
 	case len(c.Arms) == 0:
-		return hold.Refuse(hold.KindUsage, "arm_required", "a rehearsal needs Config.Arms")
+		return failure.Refuse(failure.KindUsage, "arm_required", "a rehearsal needs Config.Arms")
 	case c.Strict && c.LoopX == nil:
 		omitted = "Config.LoopX to be strict"
 	case c.LoopX != nil && cmp.Or(c.LoopX.Registry, c.Registration.Path) == "":
@@ -139,7 +139,7 @@ func (c *Config) setDefaults() (err error) {
 		c.Workload = FromHead(DefaultOperations, c.Clock)
 	}
 	if c.Environment == (evidence.Environment{}) {
-		c.Environment = build.Environment()
+		c.Environment = evidence.CurrentEnvironment()
 	}
 	if c.Server != nil && c.Server.URL == "" && !c.Server.private { // an empty URL would reach libpq's default server
 		c.Server = nil

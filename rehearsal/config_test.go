@@ -13,14 +13,14 @@ import (
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 func TestRunNamesAnOmittedField(t *testing.T) {
@@ -71,7 +71,7 @@ func TestOmittedDependenciesAreNamed(t *testing.T) {
 
 	_, err := rehearsal.Readers{}.Testify(t.Context(), nil)
 	assert.ErrorContains(t, err, "Readers.History")
-	_, err = rehearsal.Readers{}.Compare(t.Context(), side.Ref{}, side.Ref{})
+	_, err = rehearsal.Readers{}.Compare(t.Context(), driver.Ref{}, driver.Ref{})
 	assert.ErrorContains(t, err, "Readers.Stores")
 	_, _, err = rehearsal.Servers{}.Choose(t.Context(), nowhere, "copies")
 	assert.ErrorContains(t, err, "Servers.Locate")
@@ -85,7 +85,7 @@ func TestRehearsalWithDefaultsCountsForAPromotion_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	s := newTestSetup(t)
 	t.Chdir(s.root) // the copies must not be made here, and the guard must not look for them here
-	stores := store.Opener{}
+	stores := stores.Opener{}
 
 	report, _, err := rehearsal.Run(t.Context(), rehearsal.Config{
 		Place:   s.config.Place,

@@ -1,7 +1,7 @@
 package rehearsal
 
 import (
-	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 

@@ -4,9 +4,10 @@ import (
 	"context"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // Workbench is the NoKV workbench for a NoKV arm, which uses a tenant of its own there.
@@ -16,8 +17,8 @@ type Workbench struct {
 }
 
 // ref returns a reference to the arm's store, which is in NoKV and not in the copied runtime root.
-func (w *Workbench) ref(goal, tenant string, access side.Access) side.Ref {
-	return side.Ref{
+func (w *Workbench) ref(goal, tenant string, access driver.Access) driver.Ref {
+	return driver.Ref{
 		Kind:      authority.KindNoKV,
 		Goal:      goal,
 		Server:    w.Config,
@@ -32,13 +33,13 @@ func checkCopyOnlyArm(source, kind authority.Kind) error {
 	if source != authority.KindLegacy {
 		return nil
 	}
-	return hold.Refuse(hold.KindUsage, "arm_not_possible",
+	return failure.Refuse(failure.KindUsage, "arm_not_possible",
 		"an arm of %s is a copy of a store's history, and this goal is in Markdown files", string(kind))
 }
 
 // checkCapacity refuses an arm whose store is too small for the source's history, before anything is
 // written to it.
-func (a *arm) checkCapacity(ctx context.Context, source, to side.Ref) error {
+func (a *arm) checkCapacity(ctx context.Context, source, to driver.Ref) error {
 	goal := a.flow.Goal()
 	identity, err := goal.CopyIdentity(ctx, to, to.Tenant)
 	if err != nil {
@@ -49,19 +50,19 @@ func (a *arm) checkCapacity(ctx context.Context, source, to side.Ref) error {
 		Identity: identity,
 		Tenant:   to.Tenant,
 	}
-	found, err := side.VerifyLive(ctx, goal, source, target, 0)
+	found, err := storeops.VerifyLive(ctx, goal, source, target, 0)
 	if err != nil || len(found.Oversized) == 0 {
 		return err
 	}
-	refusal := hold.Refuse(hold.KindRefused, found.Oversized[0].Code,
+	refusal := failure.Refuse(failure.KindRefused, found.Oversized[0].Code,
 		"an arm of %s cannot hold this goal: %s", string(a.kind), found.Oversized[0].Detail)
 	refusal.Holds = found.Oversized
 	return refusal
 }
 
 // copyFrom copies the source's history to an arm whose store cannot be the authority.
-func (a *arm) copyFrom(ctx context.Context, source, to side.Ref) error {
-	_, err := a.flow.Goal().CopyInto(ctx, side.CopyRequest{From: source}, to)
+func (a *arm) copyFrom(ctx context.Context, source, to driver.Ref) error {
+	_, err := a.flow.Goal().CopyInto(ctx, storeops.CopyRequest{From: source}, to)
 	return err
 }
 

@@ -11,7 +11,7 @@
 //     target, and a rollback.
 //
 // A [Workload] has the same operations for every arm, and each arm decides their results from its own head.
-// Stores are compared exactly, and Markdown files through legacy.Compatible. The result is an
+// Stores are compared exactly, and Markdown files through markdown.Compatible. The result is an
 // evidence.Rehearsal.
 //
 // Most programs call Goal.Rehearse of the root package, which supplies what [Run] needs.

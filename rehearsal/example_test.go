@@ -9,11 +9,11 @@ import (
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 const exampleState = `---
@@ -37,7 +37,7 @@ func Example() {
 	defer func() { must(os.RemoveAll(dir)) }()
 	place, registration := exampleGoal(dir)
 
-	stores := store.Opener{}
+	stores := stores.Opener{}
 	report, _, err := rehearsal.Run(context.Background(), rehearsal.Config{
 		Place:        place,
 		Registration: registration,
@@ -46,7 +46,7 @@ func Example() {
 		Stores:       stores,
 		Witness:      rehearsal.Readers{Stores: stores, History: stores.Witness},
 		Flow: func(place authority.Place, r fence.Registration) (*cutover.Flow, error) {
-			copied := goals.Home{Place: place, Registration: r}
+			copied := locate.Home{Place: place, Registration: r}
 			return migrate.At(copied, migrate.Options{LoopX: "none"}).Flow, nil
 		},
 	})

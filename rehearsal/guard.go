@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
@@ -45,8 +45,8 @@ type GuardError struct {
 func (e *GuardError) Error() string { return e.Detail }
 
 func (e *GuardError) refusal() error {
-	return &hold.Refusal{
-		Kind:     hold.KindRefused,
+	return &failure.Refusal{
+		Kind:     failure.KindRefused,
 		Reason:   "rehearsal_on_production",
 		Err:      e,
 		Sentence: "a rehearsal must not write to production: " + e.Detail,

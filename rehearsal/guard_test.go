@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
 )
 
 const fileContent = "journal"
@@ -54,8 +54,8 @@ func requireGuardRefusal(t *testing.T, err error, way string) {
 	var refusal *GuardError
 	require.ErrorAs(t, err, &refusal, "the guard did not refuse")
 	assert.Equal(t, way, refusal.Way, "production was detected in the wrong way")
-	assert.NotContains(t, hold.AsRefusal(err).Sentence, "("+way+")", "the message has an internal name")
-	assert.Equal(t, "rehearsal_on_production", hold.AsRefusal(err).Reason, "wrong reason code")
+	assert.NotContains(t, failure.AsRefusal(err).Sentence, "("+way+")", "the message has an internal name")
+	assert.Equal(t, "rehearsal_on_production", failure.AsRefusal(err).Reason, "wrong reason code")
 }
 
 func TestGuardRefusesFoldersInProduction(t *testing.T) {

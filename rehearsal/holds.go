@@ -7,10 +7,11 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 // isEndedBy reports whether a hold cannot be ignored on this arm. Agents will never use the store of an added one.
@@ -20,9 +21,9 @@ func (a *arm) isEndedBy(h hold.Hold) bool {
 }
 
 // checkMarkdownHasHead refuses Markdown files from which no head can be built, with the holds that say why.
-func checkMarkdownHasHead(goal *legacy.Goal) error {
+func checkMarkdownHasHead(goal *markdown.Goal) error {
 	_, err := goal.Projection()
-	held, isHeld := errors.AsType[*legacy.HoldError](err)
+	held, isHeld := errors.AsType[*markdown.HoldError](err)
 	if !isHeld {
 		return err
 	}
@@ -34,8 +35,8 @@ func checkMarkdownHasHead(goal *legacy.Goal) error {
 		}
 		holds = append(holds, h)
 	}
-	return &hold.Refusal{
-		Kind:     hold.KindRefused,
+	return &failure.Refusal{
+		Kind:     failure.KindRefused,
 		Reason:   string(authority.ReasonDefect),
 		Sentence: "the Markdown files cannot be migrated as they are",
 		Holds:    hold.OncePerRecord(holds),

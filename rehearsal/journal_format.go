@@ -5,11 +5,12 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // upgradeJournalForLoopX rewrites a trial's journal in format v1, if the installed LoopX cannot open its format v0. The
@@ -23,7 +24,7 @@ func (t *trial) upgradeJournalForLoopX(ctx context.Context) error {
 	if problem == nil || problem.Code != loopx.JournalOutdated {
 		return err
 	}
-	old := r.storeRef(t.at, t.kind, side.AccessReadOnly)
+	old := r.storeRef(t.at, t.kind, driver.AccessReadOnly)
 	found, err := r.Stores.Glance(ctx, old)
 	if err != nil {
 		return err
@@ -31,7 +32,7 @@ func (t *trial) upgradeJournalForLoopX(ctx context.Context) error {
 	upgraded := old
 	upgraded.Path += ".v1"
 	upgraded.Identity = found.Identity
-	if _, err := (&side.Goal{Stores: r.Stores}).CopyInto(ctx, side.CopyRequest{From: old}, upgraded); err != nil {
+	if _, err := (&storeops.Goal{Stores: r.Stores}).CopyInto(ctx, storeops.CopyRequest{From: old}, upgraded); err != nil {
 		return err
 	}
 	r.noteUncheckedOnce("LoopX on the journal in format v0",
@@ -43,7 +44,7 @@ func (t *trial) upgradeJournalForLoopX(ctx context.Context) error {
 func (r *run) findLoopXProblem(ctx context.Context, at goalCopy, kind authority.Kind) (*loopx.Problem, error) {
 	c := check.Checker{
 		Program: r.program,
-		Goal:    &side.Goal{Place: at.place, Folder: manifest.Open(at.place), Stores: r.Stores},
+		Goal:    &storeops.Goal{Place: at.place, Folder: manifest.Open(at.place), Stores: r.Stores},
 	}
 	return c.Current(ctx, manifest.Binding{Kind: kind}, fence.Observation{})
 }

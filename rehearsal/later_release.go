@@ -3,15 +3,15 @@ package rehearsal
 import (
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/commandcheck"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
 )
 
 // noteChangedPolicies names each policy that the probes have found changed.
 func (v *verdict) noteChangedPolicies(outcomes []commandcheck.Outcome) {
 	for _, o := range outcomes {
-		if note := failures.ChangedPolicy + o.ChangedPolicy; o.ChangedPolicy != "" && !slices.Contains(v.Notes, note) {
+		if note := findings.ChangedPolicy + o.ChangedPolicy; o.ChangedPolicy != "" && !slices.Contains(v.Notes, note) {
 			v.Notes = append(v.Notes, note)
 		}
 	}
@@ -25,7 +25,7 @@ func (r *run) noteNewestTestedRelease() {
 	}
 	for i, v := range r.report.Verdicts {
 		if v.By == byLoopX && v.Total > v.Accepted {
-			r.report.Verdicts[i].Notes = append(v.Notes, failures.NewestTested+string(loopx.Newest))
+			r.report.Verdicts[i].Notes = append(v.Notes, findings.NewestTested+string(loopx.Newest))
 		}
 	}
 }

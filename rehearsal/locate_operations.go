@@ -8,11 +8,12 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/parity"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // locateMarkdownDifferences finds the operation behind each difference between Markdown files and a store. Those are
@@ -39,10 +40,10 @@ func (r *run) locateDifference(ctx context.Context, files *filesStore, d *parity
 	if at < 0 {
 		return
 	}
-	ref := r.storeRef(r.arms[at].goalCopy, r.arms[at].kind, side.AccessReadOnly)
+	ref := r.storeRef(r.arms[at].goalCopy, r.arms[at].kind, driver.AccessReadOnly)
 	retained := r.arms[at].base - 1
 	// If either side cannot be read, the difference only says less.
-	_ = (&side.Goal{Stores: r.Stores}).With(ctx, ref, func(store side.History) error {
+	_ = (&storeops.Goal{Stores: r.Stores}).With(ctx, ref, func(store authority.History) error {
 		var before []byte
 		for i := range files.rows {
 			page, err := store.Scan(ctx, retained+authority.Cursor(i), 1)
@@ -71,7 +72,7 @@ func (r *run) locateDifference(ctx context.Context, files *filesStore, d *parity
 
 // markdownPartOf returns what Markdown can hold of one Todo and its lease, or of the whole head if todo is "".
 func markdownPartOf(projection authority.Canonical, todo string) []byte {
-	compatible := legacy.Compatible(projection)
+	compatible := markdown.Compatible(projection)
 	if todo == "" {
 		return compatible
 	}
@@ -102,5 +103,5 @@ func (w Workload) describeOperationOf(d *parity.Difference) {
 	if d.Readable == nil {
 		d.Readable = map[string]string{}
 	}
-	d.Readable[failures.OperationKey] = text
+	d.Readable[findings.OperationKey] = text
 }

@@ -6,19 +6,19 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/jsondiff"
+	"github.com/loopx-project/loopx-migrate/internal/format/notchecked"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
-	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/parity"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // byLoopX marks a check that was made by the installed LoopX.
@@ -58,7 +58,7 @@ func (r *run) checkLoopXReadsSource(ctx context.Context, known *loopx.Installati
 	}
 	defer t.remove()
 	if r.Watch != nil {
-		r.Watch(side.Progress{Act: "loopx", Arm: r.report.Environment.LoopX})
+		r.Watch(progress.Report{Act: "loopx", Arm: r.report.Environment.LoopX})
 	}
 	list, err := t.List(ctx)
 	if err == nil && t.Refusal(list) == "" {
@@ -93,7 +93,7 @@ func (r *run) checkHookCompatible() {
 		d := parity.Difference{Code: problem.Code}
 		r.hookProblem = problem.Detail
 		if tooOld := r.program.Release.Problem(loopx.Layout{Kind: authority.KindPostgreSQL}); tooOld != nil {
-			d.Field = failures.ReleaseField
+			d.Field = findings.ReleaseField
 			r.hookProblem = tooOld.Detail
 		}
 		d.Values = map[string]string{byLoopX: r.hookProblem}

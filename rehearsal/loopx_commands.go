@@ -6,14 +6,15 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/format/jsondiff"
+	"github.com/loopx-project/loopx-migrate/internal/format/notchecked"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/commandcheck"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
-	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/parity"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // otherCommands are the commands of LoopX 2.1.1 that commit, and that no rehearsal runs.
@@ -98,7 +99,7 @@ func (t *trial) archive(ctx context.Context) ([]commandcheck.Outcome, map[string
 // which is the control if LoopX has worked there.
 func (r *run) reportWork(ctx context.Context, runs []*commandRun) {
 	for _, c := range runs {
-		v := newVerdict(failures.CheckWorks, c.name)
+		v := newVerdict(findings.CheckWorks, c.name)
 		r.addOutcomes(v, slices.Concat(c.work.BasicOutcomes, c.work.OtherOutcomes))
 		if m := c.work.Basic.Compare(r.findBasicReference(ctx, c, runs[0])); m != nil {
 			r.addRefusalDifference(v, r.arms[0].name, *m)
@@ -119,11 +120,11 @@ func (r *run) findBasicReference(ctx context.Context, c, first *commandRun) *che
 		return nil
 	}
 	// This release cannot open the source.
-	now, err := side.Query(ctx, r.Stores, r.storeRef(c.goalCopy, c.kind, side.AccessReadOnly), side.History.Load)
+	now, err := storeops.Query(ctx, r.Stores, r.storeRef(c.goalCopy, c.kind, driver.AccessReadOnly), authority.History.Load)
 	if err != nil {
 		return nil
 	}
-	goal := &side.Goal{Place: c.goalCopy.place, Registration: r.Registration, Stores: r.Stores}
+	goal := &storeops.Goal{Place: c.goalCopy.place, Registration: r.Registration, Stores: r.Stores}
 	goal.Registration.Path = r.LoopX.Registry
 	goal.Registration.StateFile = c.goalCopy.registration.StateFile
 	checker := check.Checker{Program: r.program, Goal: goal}
@@ -134,7 +135,7 @@ func (r *run) findBasicReference(ctx context.Context, c, first *commandRun) *che
 func (r *run) reportArchives(runs []*commandRun) {
 	var first *commandRun
 	for _, c := range runs {
-		v := newVerdict(failures.CheckArchive, c.name)
+		v := newVerdict(findings.CheckArchive, c.name)
 		r.addOutcomes(v, c.archive)
 		if first != nil {
 			r.compareRefusals(v, first.name, first.archive, c.archive)
@@ -153,7 +154,7 @@ func (r *run) reportArchives(runs []*commandRun) {
 }
 
 func (r *run) compareRemainingTodos(first, other *commandRun) {
-	v := newVerdict(failures.CheckArchiveOrder, first.name, other.name)
+	v := newVerdict(findings.CheckArchiveOrder, first.name, other.name)
 	for i, role := range commandcheck.Roles {
 		want, got := first.remaining[role], other.remaining[role]
 		v.Compared += uint64(len(want))
@@ -188,7 +189,7 @@ func (r *run) addOutcomes(v *verdict, outcomes []commandcheck.Outcome) {
 	for _, o := range outcomes {
 		if o.Unchecked == "" && !slices.Contains(v.Commands, o.Command) {
 			v.Commands = append(v.Commands, o.Command)
-			v.Notes = append(v.Notes, failures.RanCommand+o.Command)
+			v.Notes = append(v.Notes, findings.RanCommand+o.Command)
 		}
 	}
 	for _, o := range outcomes {

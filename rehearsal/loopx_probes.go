@@ -7,12 +7,12 @@ import (
 	"strconv"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/commandcheck"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
 	"github.com/loopx-project/loopx-migrate/internal/system/testlimit"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // checkOnProbeCopy makes one further copy, which has only samples. There it repeats the valid commands if the arms have
@@ -31,7 +31,7 @@ func (r *run) checkOnProbeCopy(ctx context.Context, works, archives []*commandRu
 	if err != nil {
 		return nil, err
 	}
-	v := newVerdict(failures.CheckRefusals, string(described.Kind))
+	v := newVerdict(findings.CheckRefusals, string(described.Kind))
 	if len(refused) > 0 {
 		unrestricted, err := prober.RunUnrestricted(ctx, described.Head)
 		if err != nil {
@@ -84,7 +84,7 @@ func (r *run) describeProbeCopy(ctx context.Context, like *trial) (commandcheck.
 }
 
 func (r *run) sendProbes(ctx context.Context, prober *commandcheck.Prober, v *verdict) error {
-	defer r.recordPhase(v.Arms[0], failures.ProbesPhase, r.elapsedMillis())
+	defer r.recordPhase(v.Arms[0], findings.ProbesPhase, r.elapsedMillis())
 	depth := commandcheck.Basic
 	if r.Strict {
 		depth = commandcheck.All
@@ -92,7 +92,7 @@ func (r *run) sendProbes(ctx context.Context, prober *commandcheck.Prober, v *ve
 	v.Requests = &evidence.ProbedRequests{Omitted: prober.CountOmitted(depth)}
 	for _, check := range prober.ListChecks(depth) {
 		if r.Watch != nil {
-			r.Watch(side.Progress{Act: failures.ProbesPhase, Arm: check.Name})
+			r.Watch(progress.Report{Act: findings.ProbesPhase, Arm: check.Name})
 		}
 		result, err := check.Run(ctx)
 		if err != nil {
@@ -103,7 +103,7 @@ func (r *run) sendProbes(ctx context.Context, prober *commandcheck.Prober, v *ve
 		v.addFindings(result.Outcomes)
 		v.noteChangedPolicies(result.Outcomes)
 		if result.Turns > 0 {
-			v.Notes = append(v.Notes, failures.JudgedTurns+strconv.FormatUint(result.Turns, 10))
+			v.Notes = append(v.Notes, findings.JudgedTurns+strconv.FormatUint(result.Turns, 10))
 		}
 		for _, o := range result.Outcomes {
 			if o.Unchecked != "" {

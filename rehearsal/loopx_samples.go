@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
+	"github.com/loopx-project/loopx-migrate/internal/format/notchecked"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/commandcheck"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
-	"github.com/loopx-project/loopx-migrate/legacy"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // addWorkSamples prepares a copy of a store for LoopX's everyday commands. Its times are those of the system's clock,
@@ -41,11 +42,11 @@ func (t *trial) commitHead(
 	name string,
 	edit func(authority.Canonical) authority.Canonical,
 ) (err error) {
-	store, err := t.run.Stores.Open(ctx, t.run.storeRef(t.at, t.kind, side.AccessWrite))
+	store, err := t.run.Stores.Open(ctx, t.run.storeRef(t.at, t.kind, driver.AccessWrite))
 	if err != nil {
 		return err
 	}
-	defer side.Closing(store, &err)
+	defer storeops.Closing(store, &err)
 	before, err := store.Load(ctx)
 	if err != nil {
 		return err
@@ -125,7 +126,7 @@ func (t *trial) writeArchiveSamples(now time.Time) (obstacle string, err error) 
 	if err != nil {
 		return "", err
 	}
-	goal := legacy.Inspect(files, farFuture)
+	goal := markdown.Inspect(files, farFuture)
 	if code := commandcheck.FindMarkdownObstacle(goal); code != "" {
 		return "with " + code + ", LoopX edits other rows of the Markdown files than it lists", nil
 	}
@@ -135,7 +136,7 @@ func (t *trial) writeArchiveSamples(now time.Time) (obstacle string, err error) 
 	}
 	projection = commandcheck.TouchRowsWithoutID(goal, projection, now)
 	projection, t.samples = commandcheck.AddArchiveSamples(projection, now)
-	edited, err := legacy.Return(files, projection, files.Declarations(), farFuture)
+	edited, err := markdown.Return(files, projection, files.Declarations(), farFuture)
 	if err != nil {
 		return "the Markdown files cannot take the Todos that the check adds", nil
 	}
@@ -148,7 +149,7 @@ func (t *trial) renderArchiveSamples(ctx context.Context, now time.Time) (err er
 	if t.Goal, err = t.at.register(t.run.loopxRegistry, commandcheck.Peer); err != nil {
 		return err
 	}
-	source, err := side.Query(ctx, t.run.Stores, t.run.source, side.History.Load)
+	source, err := storeops.Query(ctx, t.run.Stores, t.run.source, authority.History.Load)
 	if err != nil {
 		return err
 	}
@@ -171,7 +172,7 @@ func (t *trial) commandCopy() commandcheck.Copy {
 		var reader commandcheck.MarkdownReader
 		c.Load = func(context.Context) (head.Head, error) {
 			files, err := t.at.loadFiles()
-			return reader.Read(legacy.Inspect(files, farFuture)), err
+			return reader.Read(markdown.Inspect(files, farFuture)), err
 		}
 	}
 	return c

@@ -7,9 +7,10 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/storecheck"
-	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 )
 
 // adapterRole names both the ordinary role of LoopX's PostgreSQL adapter and the database that it owns.
@@ -41,7 +42,7 @@ func (r *run) installLoopXSchema(ctx context.Context, runner *storecheck.Runner,
 		return false, &storecheck.UnavailableError{Why: why}
 	}
 	if err := r.createAdapterDatabase(ctx); err != nil {
-		return false, &storecheck.UnavailableError{Why: "no database could be created for it: " + hold.FirstLine(err)}
+		return false, &storecheck.UnavailableError{Why: "no database could be created for it: " + failure.FirstLine(err)}
 	}
 	result, err := r.withDatabase(t.describeStore(), func(store storecheck.Store) (storecheck.Result, error) {
 		return runner.InstallSchema(ctx, t.storeSession(store), store)
@@ -54,7 +55,7 @@ func (r *run) installLoopXSchema(ctx context.Context, runner *storecheck.Runner,
 		return true, nil
 	}
 	if err := r.fillAdapterDatabase(ctx, a); err != nil {
-		return false, &storecheck.UnavailableError{Why: "it does not take the migrated rows: " + hold.FirstLine(err)}
+		return false, &storecheck.UnavailableError{Why: "it does not take the migrated rows: " + failure.FirstLine(err)}
 	}
 	return false, nil
 }
@@ -68,7 +69,7 @@ func (r *run) createAdapterDatabase(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	defer side.Closing(server, &err)
+	defer storeops.Closing(server, &err)
 	statements := []string{
 		"CREATE ROLE " + adapterRole + " LOGIN",
 		"CREATE DATABASE " + adapterRole + " OWNER " + adapterRole,
@@ -89,7 +90,7 @@ func (r *run) createAdapterDatabase(ctx context.Context) (err error) {
 
 func (r *run) fillAdapterDatabase(ctx context.Context, a *arm) error {
 	for _, t := range []*trial{a.afterWorkload, a.beforeWorkload} {
-		if err := r.importIntoAdapterDatabase(ctx, r.storeRef(t.at, t.kind, side.AccessReadOnly)); err != nil {
+		if err := r.importIntoAdapterDatabase(ctx, r.storeRef(t.at, t.kind, driver.AccessReadOnly)); err != nil {
 			return err
 		}
 	}
@@ -98,15 +99,15 @@ func (r *run) fillAdapterDatabase(ctx context.Context, a *arm) error {
 
 // importIntoAdapterDatabase commits a tenant's history again, since that database may have the other format. The bulk
 // import of a migration would need this program's tables there.
-func (r *run) importIntoAdapterDatabase(ctx context.Context, from side.Ref) (err error) {
+func (r *run) importIntoAdapterDatabase(ctx context.Context, from driver.Ref) (err error) {
 	to := from
 	to.Server = r.adapterDatabase.asAdmin
-	to.Access = side.AccessWrite
+	to.Access = driver.AccessWrite
 	target, err := r.Stores.Open(ctx, to)
 	if err != nil {
 		return err
 	}
-	defer side.Closing(target, &err)
+	defer storeops.Closing(target, &err)
 	var last authority.Applied
 	commit := func(row authority.Row) (err error) {
 		last, err = target.Commit(ctx, authority.CommitRequest{
@@ -118,7 +119,7 @@ func (r *run) importIntoAdapterDatabase(ctx context.Context, from side.Ref) (err
 		})
 		return err
 	}
-	return (&side.Goal{Stores: r.Stores}).With(ctx, from, func(source side.History) error {
+	return (&storeops.Goal{Stores: r.Stores}).With(ctx, from, func(source authority.History) error {
 		_, err := source.Audit(ctx, nil, commit)
 		return err
 	})
@@ -126,14 +127,14 @@ func (r *run) importIntoAdapterDatabase(ctx context.Context, from side.Ref) (err
 
 // readAdapterDatabase passes a view of a Goal in the adapter's database to use.
 func (r *run) readAdapterDatabase(ctx context.Context, tenant, goal string, use func(storecheck.View) error) error {
-	ref := side.Ref{
+	ref := driver.Ref{
 		Kind:   authority.KindPostgreSQL,
 		Server: r.adapterDatabase.asAdmin,
 		Tenant: tenant,
 		Goal:   goal,
-		Access: side.AccessReadOnly,
+		Access: driver.AccessReadOnly,
 	}
-	return (&side.Goal{Stores: r.Stores}).With(ctx, ref, func(store side.History) error {
+	return (&storeops.Goal{Stores: r.Stores}).With(ctx, ref, func(store authority.History) error {
 		identity, err := store.Identity(ctx)
 		if err != nil {
 			return err

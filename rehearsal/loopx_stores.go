@@ -7,19 +7,20 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/storecheck"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/parity"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // Names of the checks of LoopX's store code.
 const (
-	checkStoreReads   = failures.StoreChecks + "reads"
-	checkStoreWrites  = failures.StoreChecks + "writes"
-	checkStoreRetries = failures.StoreChecks + "retries"
-	checkStoreSchema  = failures.StoreChecks + "schema"
+	checkStoreReads   = findings.StoreChecks + "reads"
+	checkStoreWrites  = findings.StoreChecks + "writes"
+	checkStoreRetries = findings.StoreChecks + "retries"
+	checkStoreSchema  = findings.StoreChecks + "schema"
 )
 
 // byGateway marks a check that ran on the gateway instead of LoopX's PostgreSQL adapter.
@@ -39,7 +40,7 @@ func (r *run) checkLoopXStoreCode(ctx context.Context) error {
 		})
 	})
 	r.compareRetries()
-	if r.runCommands = failures.First(r.report.Verdicts[before:]) == nil; !r.runCommands {
+	if r.runCommands = findings.First(r.report.Verdicts[before:]) == nil; !r.runCommands {
 		r.noteUnchecked("LoopX's remaining commands", "they go through the store code that gave a wrong answer")
 	}
 	return err
@@ -77,7 +78,7 @@ func (r *run) checkLoopXStoreCodeOnArm(ctx context.Context, a *arm) (err error) 
 	workload := storecheck.Workload{
 		Cyclic: r.workload.Origin == builtInOrigin,
 		Read: func(ctx context.Context, use func(storecheck.View) error) error {
-			return r.withView(ctx, r.storeRef(a.goalCopy, a.kind, side.AccessReadOnly), use)
+			return r.withView(ctx, r.storeRef(a.goalCopy, a.kind, driver.AccessReadOnly), use)
 		},
 	}
 	writeWorkload := func(store storecheck.Store) (storecheck.Result, error) {
@@ -142,7 +143,7 @@ func (r *run) addStoreVerdict(name, by, arm string, result storecheck.Result) {
 	if by == byLoopX {
 		v.Notes[0] += " of LoopX " + r.report.Environment.LoopX
 		for _, weakness := range result.Weaknesses {
-			v.Notes = append(v.Notes, failures.KnownWeakness+weakness)
+			v.Notes = append(v.Notes, findings.KnownWeakness+weakness)
 		}
 	}
 	if result.Difference != nil {
@@ -164,7 +165,7 @@ func (t *trial) storeCodeProblem() string {
 	if why := t.run.whyStoreCodeCannotRun(t.kind); why != "" || t.kind != authority.KindFile {
 		return why
 	}
-	size := storeSizeFunc(t.run.storeRef(t.at, t.kind, side.AccessReadOnly))
+	size := storeSizeFunc(t.run.storeRef(t.at, t.kind, driver.AccessReadOnly))
 	if bytes, err := size(); err == nil && bytes > t.run.Stores.JournalLimit() {
 		return "the journal is longer than LoopX can read"
 	}
@@ -197,7 +198,7 @@ func (r *run) withDatabase(
 		if store.Admin, err = r.Database(own.asAdmin); err != nil {
 			return storecheck.Result{}, err
 		}
-		defer side.Closing(store.Admin, &err)
+		defer storeops.Closing(store.Admin, &err)
 		url = own.asRole
 		store.Read = func(ctx context.Context, goal string, use func(storecheck.View) error) error {
 			return r.readAdapterDatabase(ctx, store.Tenant, goal, use)
@@ -206,16 +207,16 @@ func (r *run) withDatabase(
 	if store.Database, err = r.Database(url); err != nil {
 		return storecheck.Result{}, err
 	}
-	defer side.Closing(store.Database, &err)
+	defer storeops.Closing(store.Database, &err)
 	return check(store)
 }
 
 // describeStore describes the copy's store for package storecheck.
 func (t *trial) describeStore() storecheck.Store {
-	refOf := func(goal string) side.Ref {
+	refOf := func(goal string) driver.Ref {
 		at := t.at
 		at.place, _ = authority.NewPlace(at.place.Root(), goal) // the root is valid, and so are the check's Goal ids
-		return t.run.storeRef(at, t.kind, side.AccessReadOnly)
+		return t.run.storeRef(at, t.kind, driver.AccessReadOnly)
 	}
 	own := refOf(t.at.place.GoalID())
 	var identity authority.Identity
@@ -237,13 +238,13 @@ func (t *trial) describeStore() storecheck.Store {
 }
 
 // withView opens a verified view of a store, passes it to use, and closes it.
-func (r *run) withView(ctx context.Context, ref side.Ref, use func(storecheck.View) error) error {
-	return (&side.Goal{Stores: r.Stores}).With(ctx, ref, func(store side.History) (err error) {
+func (r *run) withView(ctx context.Context, ref driver.Ref, use func(storecheck.View) error) error {
+	return (&storeops.Goal{Stores: r.Stores}).With(ctx, ref, func(store authority.History) (err error) {
 		view, err := store.View(ctx)
 		if err != nil {
 			return err
 		}
-		defer side.Closing(view, &err)
+		defer storeops.Closing(view, &err)
 		return use(view)
 	})
 }

@@ -5,7 +5,7 @@ import (
 	"unique"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 )
 
 // filesCommit is a commit to Markdown files, with the files after it. Its texts are interned in pieces: a commit
@@ -16,13 +16,13 @@ type filesCommit struct {
 	leases                []unique.Handle[leaseFile]
 }
 
-// leaseFile is a legacy.LeaseEntry that can be interned.
+// leaseFile is a markdown.LeaseEntry that can be interned.
 type leaseFile struct {
 	name, text          string
 	isRegular, isFolder bool
 }
 
-func newFilesCommit(row authority.Transaction, committed internedText, after legacy.Files) filesCommit {
+func newFilesCommit(row authority.Transaction, committed internedText, after markdown.Files) filesCommit {
 	c := filesCommit{Transaction: row, head: committed, state: internPieces(after.State, "\n")}
 	for _, e := range after.Leases {
 		c.leases = append(c.leases, unique.Make(leaseFile{e.Name, string(e.Bytes), e.Regular, e.Folder}))
@@ -30,10 +30,10 @@ func newFilesCommit(row authority.Transaction, committed internedText, after leg
 	return c
 }
 
-func (c filesCommit) leaseEntries() (entries []legacy.LeaseEntry) {
+func (c filesCommit) leaseEntries() (entries []markdown.LeaseEntry) {
 	for _, lease := range c.leases {
 		f := lease.Value()
-		entry := legacy.LeaseEntry{Name: f.name, Regular: f.isRegular, Folder: f.isFolder, Bytes: []byte(f.text)}
+		entry := markdown.LeaseEntry{Name: f.name, Regular: f.isRegular, Folder: f.isFolder, Bytes: []byte(f.text)}
 		entries = append(entries, entry)
 	}
 	return entries

@@ -7,21 +7,21 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
-	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // farFuture is a time at which every lease has expired. It allows writing Markdown files that have an
 // active lease, which is safe because a copy has no other writer.
 var farFuture = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
 
-func (c goalCopy) loadFiles() (legacy.Files, error) {
-	return legacy.Load(c.place, c.registration.StateFile, c.registration.EventLogs)
+func (c goalCopy) loadFiles() (markdown.Files, error) {
+	return markdown.Load(c.place, c.registration.StateFile, c.registration.EventLogs)
 }
 
 // headFromFiles builds a head from the copy's Markdown files.
@@ -30,13 +30,13 @@ func (c goalCopy) headFromFiles() (authority.Canonical, error) {
 	if err != nil {
 		return nil, err
 	}
-	return legacy.Inspect(files, farFuture).Projection()
+	return markdown.Inspect(files, farFuture).Projection()
 }
 
 // headAsWritten builds a head from Markdown files without the task classes that are only inferred. LoopX leaves those
 // unwritten when it changes a Todo.
-func headAsWritten(files legacy.Files) (authority.Canonical, error) {
-	goal := legacy.Inspect(files, farFuture)
+func headAsWritten(files markdown.Files) (authority.Canonical, error) {
+	goal := markdown.Inspect(files, farFuture)
 	projection, err := goal.Projection()
 	if err != nil {
 		return nil, err
@@ -53,12 +53,12 @@ func headAsWritten(files legacy.Files) (authority.Canonical, error) {
 }
 
 // writeHead rewrites the copy's Markdown files, which are now as in files, so that they represent the given head.
-func (c goalCopy) writeHead(files legacy.Files, projection authority.Canonical) error {
+func (c goalCopy) writeHead(files markdown.Files, projection authority.Canonical) error {
 	mode := canonical.MapOf(projection).Text("handoff_mode")
-	if current, _ := legacy.Parse(files.State).HandoffMode(legacy.Later); current != mode {
-		files.State = legacy.InMode(files.State, mode) // Return would keep the files' own
+	if current, _ := markdown.Parse(files.State).HandoffMode(markdown.Later); current != mode {
+		files.State = markdown.InMode(files.State, mode) // Return would keep the files' own
 	}
-	returned, err := legacy.Return(files, projection, files.Declarations(), farFuture)
+	returned, err := markdown.Return(files, projection, files.Declarations(), farFuture)
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (r *run) prepareMarkdownCopy(ctx context.Context) error {
 	if mode := hold.SuggestMode(files); mode != "" {
 		r.noteUnchecked("handoff mode legacy", "stores lack the handoff mode legacy, so all copies worked in "+mode)
 		r.report.Plan.HandoffMode = mode
-		if err := r.base.writeFiles(legacy.Returned{State: legacy.InMode(files.State, mode)}); err != nil {
+		if err := r.base.writeFiles(markdown.Returned{State: markdown.InMode(files.State, mode)}); err != nil {
 			return err
 		}
 	}
@@ -95,7 +95,7 @@ func (r *run) continueLeaseEpochs(ctx context.Context) error {
 	}
 	from := r.source
 	from.Retained = filepath.Join(r.base.place.Root(), filepath.FromSlash(archive.Where))
-	first, err := side.Query(ctx, r.Stores, from, side.History.Load)
+	first, err := storeops.Query(ctx, r.Stores, from, authority.History.Load)
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func (r *run) continueLeaseEpochs(ctx context.Context) error {
 
 // writeFiles writes the lease files and the state file. In a disposable copy, their order need not be
 // crash-safe.
-func (c goalCopy) writeFiles(r legacy.Returned) error {
+func (c goalCopy) writeFiles(r markdown.Returned) error {
 	for _, lease := range r.Leases {
 		path := filepath.Join(c.place.LeaseDir(), lease.Name)
 		if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {

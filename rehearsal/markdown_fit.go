@@ -7,19 +7,19 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
+	"github.com/loopx-project/loopx-migrate/internal/format/notchecked"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 // markdownFit is how the rendered arm differs from the source's head, which the other arms keep. It is zero if there
 // is no such arm.
 type markdownFit struct {
-	validations []legacy.Validation
+	validations []markdown.Validation
 	// values are the values of Todos that were collapsed or omitted.
-	values []legacy.Finding
+	values []markdown.Finding
 	// members are the members of the head that Markdown has no place for, such as an acceptance contract.
 	members []string
 	// fields are the fields that no row has, such as a Todo's creator.
@@ -29,13 +29,13 @@ type markdownFit struct {
 }
 
 // newMarkdownFit sorts the findings of a rendering.
-func newMarkdownFit(findings []legacy.Finding, validations []legacy.Validation) markdownFit {
+func newMarkdownFit(findings []markdown.Finding, validations []markdown.Validation) markdownFit {
 	fit := markdownFit{validations: validations}
 	for _, f := range findings {
 		switch {
 		case reason.Of(f.Code).OfValue:
 			fit.values = append(fit.values, f)
-		case f.Code != legacy.CodeFieldNotHeld:
+		case f.Code != markdown.CodeFieldNotHeld:
 		case f.TodoID == "":
 			fit.members = append(fit.members, f.Key)
 		case !slices.Contains(fit.fields, f.Key):
@@ -53,7 +53,7 @@ func (fit markdownFit) changesAnswers() bool {
 // fitToMarkdown gives a copy of a store the values and the prose of the rendered arm.
 func (t *trial) fitToMarkdown(ctx context.Context) error {
 	if state := t.run.fit.stateFile; state != nil {
-		if err := t.at.writeFiles(legacy.Returned{State: state}); err != nil {
+		if err := t.at.writeFiles(markdown.Returned{State: state}); err != nil {
 			return err
 		}
 	}
@@ -65,7 +65,7 @@ func (fit markdownFit) apply(projection authority.Canonical) authority.Canonical
 	if !fit.changesAnswers() {
 		return projection
 	}
-	fitted, _ := legacy.Fit(nil, projection, fit.validations)
+	fitted, _ := markdown.Fit(nil, projection, fit.validations)
 	state := head.Of(fitted)
 	for _, member := range fit.members {
 		delete(state.Members, member)
@@ -81,8 +81,8 @@ func (fit markdownFit) apply(projection authority.Canonical) authority.Canonical
 // findChangedFields returns, by Todo, the fields of a store's head that apply changes.
 func (fit markdownFit) findChangedFields(projection authority.Canonical) map[string][]string {
 	changed := map[string][]string{}
-	stored := head.Of(legacy.Compatible(projection))
-	for _, record := range head.Of(legacy.Compatible(fit.apply(projection))).Todos {
+	stored := head.Of(markdown.Compatible(projection))
+	for _, record := range head.Of(markdown.Compatible(fit.apply(projection))).Todos {
 		before, after := stored.Todos.Of(record.TodoID), canonical.MapOf(record.Text)
 		either := maps.Clone(before)
 		maps.Copy(either, after)
@@ -125,7 +125,7 @@ func (r *run) noteFittedValues() {
 	}
 }
 
-func explainFittedValue(f legacy.Finding) string {
+func explainFittedValue(f markdown.Finding) string {
 	why := "Markdown cannot hold it, so that arm lacks it"
 	switch {
 	case f.Code == reason.ValidationMissing:
@@ -133,7 +133,7 @@ func explainFittedValue(f legacy.Finding) string {
 	case f.Key == "text" || slices.Contains(remarkFields, f.Key):
 		why = "Markdown cannot hold its white space, so it was compared with that collapsed"
 	}
-	if f.Weight == legacy.Blocking {
+	if f.Weight == markdown.Blocking {
 		why += "; the Todo is unfinished, so an export would be refused"
 	}
 	return why

@@ -7,13 +7,13 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/legacy"
-	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 // createRenderedArm makes the legacy arm of a Goal in a store: a copy whose Markdown files have the head's Todos and
@@ -22,7 +22,7 @@ func (r *run) createRenderedArm(ctx context.Context, a *arm) error {
 	if err := r.checkWorkloadNeedsNoHistory(ctx); err != nil {
 		return err
 	}
-	now, err := side.Query(ctx, r.Stores, r.source, side.History.Load)
+	now, err := storeops.Query(ctx, r.Stores, r.source, authority.History.Load)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (r *run) checkWorkloadNeedsNoFittedValue(ctx context.Context) error {
 func (r *run) renderHead(
 	ctx context.Context,
 	projection authority.Canonical,
-) (files legacy.Returned, fit markdownFit, err error) {
+) (files markdown.Returned, fit markdownFit, err error) {
 	if !r.hasProjectionHead {
 		return files, fit, refuseRenderedArm(ctx, "Markdown cannot hold a head of this schema")
 	}
@@ -98,8 +98,8 @@ func (r *run) renderHead(
 	if err == nil && !costsTurns(live.Goal, files) {
 		return files, newMarkdownFit(files.Findings, validations), nil
 	}
-	const blank = "## " + legacy.HeadingUser + "\n\n## " + legacy.HeadingAgent + "\n"
-	files, prose, err := renderInto(legacy.Files{Goal: live.Goal, State: []byte(blank)}, projection, validations)
+	const blank = "## " + markdown.HeadingUser + "\n\n## " + markdown.HeadingAgent + "\n"
+	files, prose, err := renderInto(markdown.Files{Goal: live.Goal, State: []byte(blank)}, projection, validations)
 	if err != nil {
 		return files, fit, refuseRenderedArm(ctx, err.Error())
 	}
@@ -110,41 +110,41 @@ func (r *run) renderHead(
 
 // costsTurns reports whether rendered files have prose for which LoopX gives no turn: a stray check box, or a heading
 // such as "Completed Work", which only in Markdown counts as a second section.
-func costsTurns(goal string, files legacy.Returned) bool {
-	found := legacy.Inspect(legacy.Files{Goal: goal, State: files.State}, farFuture).Findings
-	return slices.ContainsFunc(slices.Concat(files.Findings, found), func(f legacy.Finding) bool {
-		return f.Code == reason.NoTurn || f.Code == legacy.CodeSectionRepeated
+func costsTurns(goal string, files markdown.Returned) bool {
+	found := markdown.Inspect(markdown.Files{Goal: goal, State: files.State}, farFuture).Findings
+	return slices.ContainsFunc(slices.Concat(files.Findings, found), func(f markdown.Finding) bool {
+		return f.Code == reason.NoTurn || f.Code == markdown.CodeSectionRepeated
 	})
 }
 
 // renderInto replaces the Todos of a state file with those of a head. It also returns the file without any.
 func renderInto(
-	live legacy.Files,
+	live markdown.Files,
 	projection authority.Canonical,
-	validations []legacy.Validation,
-) (files legacy.Returned, prose []byte, err error) {
+	validations []markdown.Validation,
+) (files markdown.Returned, prose []byte, err error) {
 	emptied, err := removeDisplayedTodos(live, projection)
 	if err != nil {
 		return files, nil, err
 	}
-	files, err = legacy.RollBack(emptied, projection, validations, farFuture)
+	files, err = markdown.RollBack(emptied, projection, validations, farFuture)
 	return files, emptied.State, err
 }
 
 // removeDisplayedTodos returns files with only the prose of the live ones, in the head's handoff mode. The displayed
 // rows may be stale or edited, and need not be in the order of LoopX's listing.
-func removeDisplayedTodos(live legacy.Files, projection authority.Canonical) (legacy.Files, error) {
+func removeDisplayedTodos(live markdown.Files, projection authority.Canonical) (markdown.Files, error) {
 	mode := canonical.MapOf(projection).Text("handoff_mode")
 	empty := head.New(live.Goal, mode, canonical.List(), canonical.List())
-	state, _ := legacy.RemoveCopies(legacy.UndoFormatting(live.State, projection), projection)
-	shown, err := legacy.Display(state, empty, "none", nil)
-	return legacy.Files{Goal: live.Goal, State: legacy.InMode(shown.State, mode)}, err
+	state, _ := markdown.RemoveCopies(markdown.UndoFormatting(live.State, projection), projection)
+	shown, err := markdown.Display(state, empty, "none", nil)
+	return markdown.Files{Goal: live.Goal, State: markdown.InMode(shown.State, mode)}, err
 }
 
 // listValidations returns the validation commands in a Goal's declaration files and in its rows.
-func listValidations(files legacy.Files) []legacy.Validation {
+func listValidations(files markdown.Files) []markdown.Validation {
 	known := files.Declarations()
-	if listing, err := legacy.Parse(files.State).Read(legacy.Later); err == nil {
+	if listing, err := markdown.Parse(files.State).Read(markdown.Later); err == nil {
 		for _, row := range listing.Rows {
 			known = append(known, row.Validation())
 		}
@@ -152,8 +152,8 @@ func listValidations(files legacy.Files) []legacy.Validation {
 	return known
 }
 
-func refuseRenderedArm(ctx context.Context, why string) *hold.Refusal {
-	return hold.Refuse(hold.KindUsage, "arm_not_possible", "the Markdown arm cannot be made: %s", why).
+func refuseRenderedArm(ctx context.Context, why string) *failure.Refusal {
+	return failure.Refuse(failure.KindUsage, "arm_not_possible", "the Markdown arm cannot be made: %s", why).
 		WithRemedy("remove that arm from " + reason.Options(ctx).Arms)
 }
 

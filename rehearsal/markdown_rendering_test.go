@@ -13,14 +13,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/notchecked"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // boomTodo is the open Todo "Repaint the boom" of the promoted fixture.
@@ -42,7 +44,7 @@ func newPromotedSetup(t *testing.T) *testSetup {
 // editHead commits to the source's journal, and leaves its state file behind.
 func (s *testSetup) editHead(edit func(*head.Head)) {
 	s.Helper()
-	ref := (&side.Goal{Place: s.config.Place}).Ref(authority.KindFile, side.AccessWrite)
+	ref := (&storeops.Goal{Place: s.config.Place}).Ref(authority.KindFile, driver.AccessWrite)
 	source, err := s.config.Stores.Open(s.Context(), ref)
 	require.NoError(s, err)
 	defer source.Close()
@@ -120,7 +122,7 @@ func (s *testSetup) editRenderedArm(from, to string) {
 		require.NoError(s, err)
 		s.replaceInFile(paths[0], from, to)
 	})
-	s.config.Watch = func(p side.Progress) {
+	s.config.Watch = func(p progress.Report) {
 		if p.Act == "cut_over" {
 			edit()
 		}
@@ -241,7 +243,7 @@ func TestDifferenceBesideAFittedValueFailsTheRehearsal(t *testing.T) {
 			require.NoError(t, err)
 			requireResult(t, report, evidence.Failed)
 			assert.Equal(t, "legacy", report.OddArm, "the wrong arm is blamed")
-			shown := fmt.Sprint(failures.Causes(report)[0].Lines)
+			shown := fmt.Sprint(findings.Causes(report)[0].Lines)
 			assert.Contains(t, shown, boomTodo, "the screen omits the Todo")
 			assert.Contains(t, shown, field, "the screen omits the field")
 		})
@@ -262,7 +264,7 @@ func TestLegacyArmIsRefusedBeforeAnyArmIsMigrated(t *testing.T) {
 		t.Run(cause, func(t *testing.T) {
 			s := newPromotedSetup(t)
 			prepare(s)
-			s.config.Watch = func(p side.Progress) { assert.NotEqual(t, "cut_over", p.Act) }
+			s.config.Watch = func(p progress.Report) { assert.NotEqual(t, "cut_over", p.Act) }
 
 			_, err := s.run(t.Context())
 

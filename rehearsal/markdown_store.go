@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
+	"github.com/loopx-project/loopx-migrate/internal/store/witness"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/legacy"
-	"github.com/loopx-project/loopx-migrate/witness"
 )
 
 // filesStore presents a copy's Markdown files as a store that takes commits. The files hold the head; the
@@ -18,7 +18,7 @@ type filesStore struct {
 	authority.Named
 	at            goalCopy
 	rows          []filesCommit
-	files         legacy.Files        // as they were read after the last commit
+	files         markdown.Files      // as they were read after the last commit
 	head          authority.Canonical // built from files
 	previousFiles *witness.Files      // the files before the last commit
 }
@@ -146,7 +146,7 @@ func (s *filesStore) findHead(committed internedText) int {
 }
 
 // filesAfter returns the files as they were after the row at an index.
-func (s *filesStore) filesAfter(index int) legacy.Files {
+func (s *filesStore) filesAfter(index int) markdown.Files {
 	files := s.files // a commit changes only the state file and the leases
 	files.State = s.rows[index].state.join()
 	files.Leases = s.rows[index].leaseEntries()
@@ -156,14 +156,14 @@ func (s *filesStore) filesAfter(index int) legacy.Files {
 // restoreFiles puts the files back as they were after the row at an index.
 func (s *filesStore) restoreFiles(index int) error {
 	wanted := s.filesAfter(index)
-	restored := legacy.Returned{State: wanted.State}
+	restored := markdown.Returned{State: wanted.State}
 	for _, lease := range wanted.Leases {
 		if lease.Regular && strings.HasSuffix(lease.Name, ".json") {
 			restored.Leases = append(restored.Leases, lease)
 		}
 	}
 	for _, lease := range s.files.Leases {
-		if slices.ContainsFunc(wanted.Leases, func(e legacy.LeaseEntry) bool { return e.Name == lease.Name }) {
+		if slices.ContainsFunc(wanted.Leases, func(e markdown.LeaseEntry) bool { return e.Name == lease.Name }) {
 			continue
 		}
 		if err := system.RemoveAll(filepath.Join(s.at.place.LeaseDir(), lease.Name)); err != nil {

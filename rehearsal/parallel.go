@@ -8,8 +8,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
 )
 
 // runInParallel calls do for several arms concurrently. Each call gets a run with its own report, and the
@@ -65,15 +65,15 @@ func (r *run) mergeBranchReport(b *run) {
 type backgroundStep struct {
 	branch   *run
 	cancel   context.CancelFunc
-	progress chan side.Progress // holds the newest report, and is closed when the step has ended
+	progress chan progress.Report // holds the newest report, and is closed when the step has ended
 	err      error
 }
 
 // startInBackground starts a step in a goroutine. Its progress and results are reported only by awaitBackgroundStep.
 func (r *run) startInBackground(ctx context.Context, step func(*run, context.Context) error) *backgroundStep {
-	b := &backgroundStep{branch: r.branchForGoroutine(), progress: make(chan side.Progress, 1)}
+	b := &backgroundStep{branch: r.branchForGoroutine(), progress: make(chan progress.Report, 1)}
 	ctx, b.cancel = context.WithCancel(ctx)
-	b.branch.Watch = func(p side.Progress) {
+	b.branch.Watch = func(p progress.Report) {
 		select {
 		case <-b.progress:
 		default:
@@ -109,7 +109,7 @@ func (b *backgroundStep) stop() {
 	}
 }
 
-// reportActivity reports the start of a step that has no progress counter. view.Progress has the text for
+// reportActivity reports the start of a step that has no progress counter. render.Progress has the text for
 // each activity.
 func (r *run) reportActivity(activity string, arms ...*arm) {
 	if r.Watch == nil || len(arms) == 0 {
@@ -119,5 +119,5 @@ func (r *run) reportActivity(activity string, arms ...*arm) {
 	for i, a := range arms {
 		names[i] = a.name
 	}
-	r.Watch(side.Progress{Act: activity, Arm: strings.Join(names, ", ")})
+	r.Watch(progress.Report{Act: activity, Arm: strings.Join(names, ", ")})
 }

@@ -7,16 +7,17 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // remoteSource is a source in PostgreSQL as it was copied.
 type remoteSource struct {
-	ref     side.Ref
+	ref     driver.Ref
 	lineage authority.Lineage
 }
 
@@ -28,24 +29,24 @@ func (r *run) copyRemoteSource(ctx context.Context) error {
 		return nil
 	}
 	if r.Server == nil {
-		return hold.Refuse(hold.KindRefused, "source_not_copied",
+		return failure.Refuse(failure.KindRefused, "source_not_copied",
 			"a Goal in PostgreSQL needs a disposable server for its copies").
 			WithRemedy("install PostgreSQL's server programs, or give " + reason.Options(ctx).Server +
 				" a disposable database")
 	}
-	source := side.Goal{Place: r.Place, Folder: manifest.Open(r.Place), Stores: r.Stores, Server: r.SourceServer}
+	source := storeops.Goal{Place: r.Place, Folder: manifest.Open(r.Place), Stores: r.Stores, Server: r.SourceServer}
 	selected := manifest.Binding{
 		Kind:     s.Provider,
 		Identity: s.StoreIdentity,
 		Tenant:   s.TenantID,
 	}
-	r.remote = &remoteSource{ref: source.Live(selected, side.AccessReadOnly)}
+	r.remote = &remoteSource{ref: source.Live(selected, driver.AccessReadOnly)}
 	seen, err := r.Stores.Glance(ctx, r.remote.ref)
 	if err != nil {
 		return err
 	}
 	if !seen.Open || seen.End.Cursor == 0 {
-		return hold.Refuse(hold.KindRefused, "source_not_copied",
+		return failure.Refuse(failure.KindRefused, "source_not_copied",
 			"the Goal is frozen in PostgreSQL, or is no longer there").
 			WithRemedy("follow `status` until the Goal takes writes again")
 	}
@@ -61,20 +62,20 @@ func (r *run) copyRemoteSource(ctx context.Context) error {
 func (r *run) duplicateGoalCopy(ctx context.Context, from goalCopy, kind authority.Kind, dir string) (goalCopy, error) {
 	to, err := from.duplicate(ctx, dir)
 	if err == nil && kind == authority.KindPostgreSQL {
-		_, err = r.copyRows(ctx, r.storeRef(from, kind, side.AccessReadOnly), &to)
+		_, err = r.copyRows(ctx, r.storeRef(from, kind, driver.AccessReadOnly), &to)
 	}
 	return to, err
 }
 
 // copyRows gives a copy of a Goal's files its own tenant in the disposable server, and fills that tenant
 // with another store's history. The copy owns the Goal there, so it can migrate it.
-func (r *run) copyRows(ctx context.Context, from side.Ref, to *goalCopy) (lineage authority.Lineage, err error) {
+func (r *run) copyRows(ctx context.Context, from driver.Ref, to *goalCopy) (lineage authority.Lineage, err error) {
 	to.tenant = r.Server.Tenant + "-" + filepath.Base(to.dir)
 	// The copied migration folder describes another tenant.
 	if err := system.RemoveAll(to.place.Migration()); err != nil {
 		return lineage, err
 	}
-	g := side.Goal{Place: to.place, Folder: manifest.Open(to.place), Stores: r.Stores, Watch: r.Watch}
+	g := storeops.Goal{Place: to.place, Folder: manifest.Open(to.place), Stores: r.Stores, Watch: r.Watch}
 	host, err := g.Folder.LoadHost()
 	if err != nil {
 		return lineage, err
@@ -84,14 +85,14 @@ func (r *run) copyRows(ctx context.Context, from side.Ref, to *goalCopy) (lineag
 	if err := g.Folder.EnsureRootID(&host, r.now()); err != nil {
 		return lineage, err
 	}
-	ref := r.storeRef(*to, authority.KindPostgreSQL, side.AccessWrite)
+	ref := r.storeRef(*to, authority.KindPostgreSQL, driver.AccessWrite)
 	server, err := r.Stores.Glance(ctx, ref)
 	if err != nil {
 		return lineage, err
 	}
 	ref.Identity = server.Identity
 	ref.CandidateID = r.ID
-	if lineage, err = g.CopyInto(ctx, side.CopyRequest{From: from}, ref); err != nil {
+	if lineage, err = g.CopyInto(ctx, storeops.CopyRequest{From: from}, ref); err != nil {
 		return lineage, err
 	}
 	if err := openCandidate(ctx, &g, ref, authority.Lead{Root: host.Place.ID, Name: host.Place.Name}); err != nil {
@@ -107,13 +108,13 @@ func (r *run) copyRows(ctx context.Context, from side.Ref, to *goalCopy) (lineag
 }
 
 // openCandidate opens a candidate for writes and gives it an owner.
-func openCandidate(ctx context.Context, g *side.Goal, ref side.Ref, owner authority.Lead) error {
+func openCandidate(ctx context.Context, g *storeops.Goal, ref driver.Ref, owner authority.Lead) error {
 	candidate, err := g.Stores.Glance(ctx, ref)
 	if err != nil {
 		return err
 	}
-	err = g.With(ctx, ref, func(store side.History) error {
-		if standing, able := store.(side.ServerStore); able {
+	err = g.With(ctx, ref, func(store authority.History) error {
+		if standing, able := store.(driver.ServerStore); able {
 			return standing.ReleaseCandidate(ctx, ref.CandidateID, candidate.End)
 		}
 		return errors.ErrUnsupported
@@ -122,8 +123,8 @@ func openCandidate(ctx context.Context, g *side.Goal, ref side.Ref, owner author
 		return err
 	}
 	ref.Lead = owner
-	return g.With(ctx, ref, func(store side.History) error {
-		if led, able := store.(side.OwnedStore); able {
+	return g.With(ctx, ref, func(store authority.History) error {
+		if led, able := store.(driver.OwnedStore); able {
 			return led.Claim(ctx, false)
 		}
 		return errors.ErrUnsupported

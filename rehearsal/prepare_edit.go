@@ -7,10 +7,10 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/coordination"
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/format/coordination"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 )
 
 // preparedEdits has the prepared arguments of each operation, by its id. The arms share it, because they must all get
@@ -57,7 +57,7 @@ func prepareEdit(o Operation, with canonical.Map, state head.Head) []byte {
 		clear: canonical.Texts(with["clear"]),
 	}
 	for key, value := range e.set {
-		if normal := legacy.NormalizeField(key, value); normal != nil {
+		if normal := markdown.NormalizeField(key, value); normal != nil {
 			e.set[key] = normal
 		}
 	}
@@ -95,7 +95,7 @@ func (e *todoEdit) deriveWording() {
 		return
 	}
 	e.set.SetText("text", text)
-	priority, title := legacy.Priority(legacy.Later, text)
+	priority, title := markdown.Priority(markdown.Later, text)
 	if priority == "" {
 		e.clearUnlessChanged("priority")
 		e.clearUnlessChanged("title")
@@ -140,7 +140,7 @@ func (e *todoEdit) textWithPriority() (text string, isValid bool) {
 
 // splitPriority splits a text such as "[P1-urgent] Paint" into "P1" and "Paint".
 func splitPriority(text string) (priority, title string) {
-	label, title := legacy.Priority(legacy.Later, text)
+	label, title := markdown.Priority(markdown.Later, text)
 	if label == "" {
 		return "", text
 	}

@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/commandcheck"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 // Program describes the installed LoopX that a rehearsal runs on copies of the arms.
@@ -39,9 +40,9 @@ func (p Program) installation(project string) *loopx.Installation {
 }
 
 // notUsableError returns the refusal for an installed LoopX that cannot be run on the Goal.
-func notUsableError(why string, err error) *hold.Refusal {
-	return &hold.Refusal{
-		Kind:     hold.KindRefused,
+func notUsableError(why string, err error) *failure.Refusal {
+	return &failure.Refusal{
+		Kind:     failure.KindRefused,
 		Reason:   loopx.NotUsable,
 		Err:      err,
 		Sentence: "the installed LoopX cannot be used: " + why,
@@ -140,7 +141,7 @@ func (c goalCopy) writeRegistry(source []byte, agents ...string) (loopx.Goal, er
 }
 
 func (t *trial) loadHead(ctx context.Context) (authority.Head, error) {
-	return side.Query(ctx, t.run.Stores, t.run.storeRef(t.at, t.kind, side.AccessReadOnly), side.History.Load)
+	return storeops.Query(ctx, t.run.Stores, t.run.storeRef(t.at, t.kind, driver.AccessReadOnly), authority.History.Load)
 }
 
 // explainRunError omits the error for a path, which the screen shows on a line of its own.

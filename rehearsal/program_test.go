@@ -15,13 +15,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
 // answerVersion starts a script that is to be recognized as LoopX.
@@ -57,9 +57,9 @@ func listTodos(t *testing.T, program Program) error {
 func requireNotUsable(t *testing.T, err error, cause string) {
 	t.Helper()
 	require.Error(t, err, "the program was accepted as LoopX")
-	refusal := hold.AsRefusal(err)
+	refusal := failure.AsRefusal(err)
 	assert.Equal(t, "loopx_not_usable", refusal.Reason, "wrong reason code")
-	assert.Equal(t, hold.KindRefused, refusal.Kind, "wrong exit status")
+	assert.Equal(t, failure.KindRefused, refusal.Kind, "wrong exit status")
 	assert.Contains(t, refusal.Sentence, cause, "the message gives the wrong cause")
 }
 
@@ -103,7 +103,7 @@ func TestProgramThatHangsIsKilledWithItsChildren(t *testing.T) {
 	err := listTodos(t, Program{Path: path, Patience: time.Second})
 
 	requireNotUsable(t, err, "did not answer")
-	assert.Contains(t, advice.For(hold.AsRefusal(err)).Remedy(), "--loopx-timeout", "wrong remedy")
+	assert.Contains(t, advice.For(failure.AsRefusal(err)).Remedy(), "--loopx-timeout", "wrong remedy")
 	pid := strings.TrimSpace(readText(t, filepath.Dir(path), "child"))
 	require.Regexp(t, `^\d+$`, pid, "the script did not record its child")
 	clitest.Await(t, "the child process has ended", func() bool {
@@ -150,7 +150,7 @@ func TestRegistryOfACopyDoesNotPointToTheSource(t *testing.T) {
 	text := readText(t, registered.Registry)
 	assert.NotContains(t, text, sourceDir, "the registry has a path of the source")
 
-	entry, ok := legacy.RegistryEntry([]byte(text), "demo-small", "/copy/project")
+	entry, ok := markdown.RegistryEntry([]byte(text), "demo-small", "/copy/project")
 	require.True(t, ok, "the Goal is not registered")
 	assert.Equal(t, []string{"alice", "bob", "agent-south"}, entry.Agents, "wrong agents")
 	assert.Equal(t, copied.EventLogs["event_log"], entry.EventLogs["event_log"], "wrong event log")

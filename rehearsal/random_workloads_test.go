@@ -7,12 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/workloadtest"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // Each seed runs on a Goal in Markdown and on one in a journal. A long run has 200 seeds.
@@ -58,14 +58,14 @@ func (s *testSetup) requireWorkloadPasses(workload string) {
 	var err error
 	s.config.Workload, err = rehearsal.FromFile(writeTempFile(s.T, workload))
 	require.NoError(s, err, "workload:\n%s", workload)
-	s.config.Witness = rehearsal.Readers{Stores: s.config.Stores, History: store.Opener{}.Witness}
+	s.config.Witness = rehearsal.Readers{Stores: s.config.Stores, History: stores.Opener{}.Witness}
 
 	report, err := s.run(s.Context())
 
 	require.NoError(s, err, "workload:\n%s", workload)
 	if report.Result != evidence.Passed {
 		s.Fatalf("%s: %q\ndifferences: %v\nphases: %v\nworkload:\n%s",
-			report.Result, report.Reasons, failures.Causes(report), failedPhases(report), workload)
+			report.Result, report.Reasons, findings.Causes(report), failedPhases(report), workload)
 	}
 }
 

@@ -7,11 +7,11 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/format/notchecked"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 	"github.com/loopx-project/loopx-migrate/parity"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // readerCopies are the copies on which LoopX's read commands run, and the pairs of them whose answers must
@@ -187,7 +187,7 @@ func (r *run) compareReaderAnswers(ctx context.Context, p readerCopies, question
 	var changes namedChanges
 	for n, q := range questions {
 		if r.Watch != nil {
-			r.Watch(side.Progress{Act: "loopx_readers", Done: uint64(n), Total: uint64(len(questions))})
+			r.Watch(progress.Report{Act: "loopx_readers", Done: uint64(n), Total: uint64(len(questions))})
 		}
 		asked := p.forQuestion(q)
 		if len(asked.pairs) < len(p.pairs) {

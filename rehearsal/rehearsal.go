@@ -10,19 +10,22 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/store/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
+	"github.com/loopx-project/loopx-migrate/internal/store/witness"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/witness"
 )
 
 // Witness reads the arms with code that is independent of the stores' own. It also tests itself, by
@@ -34,7 +37,7 @@ type Witness interface {
 // WitnessArm is an arm for the witness to read: a store at its default location in a copy of the Goal.
 type WitnessArm struct {
 	Name string
-	Ref  side.Ref
+	Ref  driver.Ref
 	// View is a view of the same state, verified by the store's own code; nil if none is open.
 	View authority.View
 	// Earlier are the Markdown files as they were before the last operation that changed them; nil for
@@ -58,7 +61,7 @@ type run struct {
 	Config
 	dir    string
 	report *evidence.Rehearsal
-	source side.Ref // the store of the base copy
+	source driver.Ref // the store of the base copy
 	// copiedTo is the source's last commit when it was copied.
 	copiedTo          authority.Bookmark
 	copiedHead        authority.Digest
@@ -170,11 +173,11 @@ func (r *run) listSteps() [][]stage {
 }
 
 // numberProgress returns a callback that adds the step's number to each report for watch. It is nil if watch is.
-func numberProgress(watch func(side.Progress), step, steps int) func(side.Progress) {
+func numberProgress(watch func(progress.Report), step, steps int) func(progress.Report) {
 	if watch == nil {
 		return nil
 	}
-	return func(p side.Progress) {
+	return func(p progress.Report) {
 		p.Step = step
 		p.Steps = steps
 		watch(p)
@@ -217,8 +220,8 @@ func (r *run) timePhase(a *arm, name string, do func() error) evidence.Phase {
 func (r *run) reportPhase(ctx context.Context, a *arm, p evidence.Phase) error {
 	err := p.Err
 	p.Failed = err != nil
-	refusal := hold.AsRefusal(err)
-	p.Differs = err != nil && refusal.Kind == hold.KindDiffers
+	refusal := failure.AsRefusal(err)
+	p.Differs = err != nil && refusal.Kind == failure.KindDiffers
 	if err == nil || ctx.Err() != nil {
 		r.report.Phases = append(r.report.Phases, p)
 		return err
@@ -236,7 +239,7 @@ func (r *run) reportPhase(ctx context.Context, a *arm, p evidence.Phase) error {
 	}
 	r.reportHolds(ctx, a, refusal.Holds)
 	r.report.Phases = append(r.report.Phases, p)
-	r.noteUnchecked(failures.After(a.name, p.Name), why)
+	r.noteUnchecked(findings.After(a.name, p.Name), why)
 	return nil
 }
 
@@ -293,7 +296,7 @@ func (r *run) inspectSource(ctx context.Context) error {
 		r.orphanedWaiters = check.FindOrphanedWaiters(seen.Legacy)
 		r.rowsWithoutRole = check.FindArchivedWithoutRole(seen.Legacy)
 	}
-	r.source = r.storeRef(r.base, r.kind, side.AccessReadOnly)
+	r.source = r.storeRef(r.base, r.kind, driver.AccessReadOnly)
 	store, err := r.Stores.Open(ctx, r.source)
 	if err != nil {
 		return err
@@ -346,7 +349,7 @@ func (r *run) inspectSource(ctx context.Context) error {
 // are audited here.
 func (r *run) sourceLineage(
 	ctx context.Context,
-	store side.History,
+	store authority.History,
 	seen cutover.Inspection,
 ) (authority.Lineage, error) {
 	if r.remote != nil {
@@ -364,7 +367,7 @@ func (r *run) sourceLineage(
 // unfinished command.
 func (r *run) checkRehearsable(flow *cutover.Flow, seen cutover.Inspection) error {
 	refuse := func(reason, sentence string) error {
-		return hold.Refuse(hold.KindRefused, reason, "%s", sentence)
+		return failure.Refuse(failure.KindRefused, reason, "%s", sentence)
 	}
 	snap, err := flow.Folder.Load()
 	if err != nil {
@@ -391,14 +394,14 @@ func (r *run) checkRehearsable(flow *cutover.Flow, seen cutover.Inspection) erro
 }
 
 // storeRef returns a reference to a copy's store of the given kind, at its default location.
-func (r *run) storeRef(c goalCopy, kind authority.Kind, access side.Access) side.Ref {
+func (r *run) storeRef(c goalCopy, kind authority.Kind, access driver.Access) driver.Ref {
 	if kind == authority.KindNoKV {
 		return r.NoKV.ref(c.place.GoalID(), r.ID, access)
 	}
-	ref := (&side.Goal{Place: c.place}).Ref(kind, access)
+	ref := (&storeops.Goal{Place: c.place}).Ref(kind, access)
 	switch kind {
 	case authority.KindLegacy:
-		ref.Live = side.LegacyFiles{
+		ref.Live = driver.MarkdownFiles{
 			Root:      c.place.Root(),
 			StateFile: c.registration.StateFile,
 			EventLogs: c.registration.EventLogs,
@@ -429,7 +432,7 @@ func (r *run) finish(ctx context.Context) error {
 	r.noteNewestTestedRelease()
 	r.reportIgnoredHolds()
 	r.describeOperations()
-	if r.report.First = failures.First(r.report.Verdicts); r.report.First != nil {
+	if r.report.First = findings.First(r.report.Verdicts); r.report.First != nil {
 		r.report.OddArm = r.report.First.Arm
 	}
 	r.report.FinishedAt = r.now()

@@ -12,15 +12,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 func TestThreeArmsAgreeAndRollBack_Slow(t *testing.T) {
@@ -92,21 +94,21 @@ func assertChecksPassed(t *testing.T, report *evidence.Rehearsal) {
 
 // alteringStores opens SQLite stores that alter the events of one operation.
 type alteringStores struct {
-	side.Drivers
+	driver.Drivers
 	operationID string
 }
 
-func (s alteringStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+func (s alteringStores) Open(ctx context.Context, ref driver.Ref) (authority.History, error) {
 	opened, err := s.Drivers.Open(ctx, ref)
-	if err != nil || ref.Kind != authority.KindSQLite || ref.Access != side.AccessWrite {
+	if err != nil || ref.Kind != authority.KindSQLite || ref.Access != driver.AccessWrite {
 		return opened, err
 	}
-	return alteringStore{opened, opened.(side.Fencer), s.operationID}, nil
+	return alteringStore{opened, opened.(driver.Fencer), s.operationID}, nil
 }
 
 type alteringStore struct {
-	side.History
-	side.Fencer
+	authority.History
+	driver.Fencer
 	operationID string
 }
 
@@ -225,7 +227,7 @@ func TestInterruptedRehearsalLeavesNoCopiesAndNoReport(t *testing.T) {
 	s := newTestSetup(t, authority.KindSQLite)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	s.config.Watch = func(p side.Progress) {
+	s.config.Watch = func(p progress.Report) {
 		if p.Act == "work" && p.Arm == "sqlite" && p.Done == 3 {
 			cancel()
 		}
@@ -233,7 +235,7 @@ func TestInterruptedRehearsalLeavesNoCopiesAndNoReport(t *testing.T) {
 
 	report, err := s.run(ctx)
 
-	assert.Equal(t, hold.KindInterrupted, hold.AsRefusal(err).Kind, "wrong kind of error: %v", err)
+	assert.Equal(t, failure.KindInterrupted, failure.AsRefusal(err).Kind, "wrong kind of error: %v", err)
 	assert.Nil(t, report, "an interrupted rehearsal has a report")
 }
 
@@ -297,7 +299,7 @@ func TestRunRefusesAnOutputFileInsideTheSource(t *testing.T) {
 
 func TestRunRefusesAFrozenGoal(t *testing.T) {
 	s := newTestSetup(t, authority.KindSQLite)
-	s.executeToSQLite(cutover.CommandFreeze)
+	s.executeToSQLite(request.CommandFreeze)
 
 	_, err := s.run(t.Context())
 

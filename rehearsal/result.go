@@ -4,10 +4,11 @@ import (
 	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -19,15 +20,15 @@ func Read(path string) (*hold.Rehearsed, error) {
 	}
 	text, err := system.ReadFile(path)
 	if err != nil {
-		return nil, hold.Unreachable("rehearsal_unreachable", "the result of the rehearsal cannot be read", err)
+		return nil, failure.Unreachable("rehearsal_unreachable", "the result of the rehearsal cannot be read", err)
 	}
 	if err := manifest.CheckFormat(filepath.Base(path), text, evidence.RehearsalSchemaV3); err != nil {
 		return nil, err
 	}
 	r, err := evidence.DecodeRehearsal(text)
 	if err != nil {
-		return nil, &hold.Refusal{
-			Kind:     hold.KindRefused,
+		return nil, &failure.Refusal{
+			Kind:     failure.KindRefused,
 			Reason:   "rehearsal_invalid",
 			Err:      err,
 			Sentence: filepath.Base(path) + " is no result of a rehearsal, or was edited",
@@ -47,8 +48,8 @@ func Read(path string) (*hold.Rehearsed, error) {
 		LoopX:        r.Environment.LoopX,
 		HandoffMode:  r.Plan.HandoffMode,
 		ServerFormat: findServerFormat(r),
-		Changes:      failures.SummarizeChanges(r),
-		ChangeLabel:  failures.ChangeLabel(r.Plan.SourceKind),
+		Changes:      findings.SummarizeChanges(r),
+		ChangeLabel:  findings.ChangeLabel(r.Plan.SourceKind),
 	}, nil
 }
 

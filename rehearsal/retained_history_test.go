@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -21,16 +21,16 @@ func newRolledBackSetup(t *testing.T) *testSetup {
 	t.Helper()
 	s := newTestSetup(t, authority.KindFile, authority.KindSQLite)
 	s.onMarkdownInMode("soft_claim")
-	toSQLite := cutover.Target{Kind: authority.KindSQLite}
-	s.executeDespiteHolds(cutover.Request{Command: cutover.CommandCutover, To: toSQLite, WritersStopped: true})
-	s.executeDespiteHolds(cutover.Request{Command: cutover.CommandRollback})
+	toSQLite := request.Target{Kind: authority.KindSQLite}
+	s.executeDespiteHolds(request.Request{Command: request.CommandCutover, To: toSQLite, WritersStopped: true})
+	s.executeDespiteHolds(request.Request{Command: request.CommandRollback})
 	state, err := os.ReadFile(s.config.Registration.StateFile)
 	require.NoError(t, err)
 	s.writeStateFile(strings.Replace(string(state), "todo_id=todo_rope", "todo_id=todo_rope reason=worn", 1))
 	return s
 }
 
-func (s *testSetup) executeDespiteHolds(request cutover.Request) {
+func (s *testSetup) executeDespiteHolds(request request.Request) {
 	s.Helper()
 	flow, err := s.config.Flow(s.config.Place, s.config.Registration)
 	require.NoError(s, err)

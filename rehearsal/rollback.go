@@ -7,13 +7,13 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/jsondiff"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/parity"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // rollBackArms rolls back every migrated arm, and verifies that the restored store equals the control,
@@ -35,7 +35,7 @@ func (r *run) rollBackArms(ctx context.Context) error {
 			if before, err = r.loadHeadBeforeRollback(ctx, a); err != nil {
 				return err
 			}
-			result, err := r.previewAndExecute(ctx, a, cutover.Request{Command: cutover.CommandRollback})
+			result, err := r.previewAndExecute(ctx, a, request.Request{Command: request.CommandRollback})
 			// Absent if the rollback failed.
 			way.Exported, _ = strconv.ParseUint(result.Facts["exported_transactions"], 10, 64)
 			return err
@@ -113,8 +113,8 @@ func (r *run) verifyRollback(ctx context.Context, a *arm, before authority.Canon
 	}
 	var compared []parity.Arm
 	sides := []*arm{control, a}
-	all, errs := r.openViews(ctx, sides, func(a *arm) side.Ref {
-		return r.storeRef(a.goalCopy, r.kind, side.AccessReadOnly)
+	all, errs := r.openViews(ctx, sides, func(a *arm) driver.Ref {
+		return r.storeRef(a.goalCopy, r.kind, driver.AccessReadOnly)
 	})
 	defer closeAll(all)
 	for i, o := range all {
@@ -138,7 +138,7 @@ func (r *run) verifyMarkdownRollback(control, a *arm, names []string, before aut
 		Check:   checkRollback,
 		Arms:    names,
 		Outcome: parity.Equal,
-		Notes:   []string{"through " + legacy.CompatibleName},
+		Notes:   []string{"through " + markdown.CompatibleName},
 	}
 	var heads [2][]byte
 	for i, side := range []*arm{control, a} {
@@ -152,7 +152,7 @@ func (r *run) verifyMarkdownRollback(control, a *arm, names []string, before aut
 		} else {
 			v.Differences = compareOrder(a.name, before, projection)
 		}
-		heads[i] = legacy.Compatible(state.Spell())
+		heads[i] = markdown.Compatible(state.Spell())
 	}
 	v.Compared = uint64(len(head.Of(heads[0]).Todos))
 	if !bytes.Equal(heads[0], heads[1]) {

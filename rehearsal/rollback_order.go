@@ -7,10 +7,11 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/parity"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // loadHeadBeforeRollback returns the head of an arm that returns to Markdown files. It returns nil for any other arm,
@@ -19,7 +20,7 @@ func (r *run) loadHeadBeforeRollback(ctx context.Context, a *arm) (authority.Can
 	if r.kind != authority.KindLegacy {
 		return nil, nil
 	}
-	now, err := side.Query(ctx, r.Stores, r.storeRef(a.goalCopy, a.kind, side.AccessReadOnly), side.History.Load)
+	now, err := storeops.Query(ctx, r.Stores, r.storeRef(a.goalCopy, a.kind, driver.AccessReadOnly), authority.History.Load)
 	return now.Projection, err
 }
 

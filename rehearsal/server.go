@@ -3,8 +3,8 @@ package rehearsal
 import (
 	"context"
 
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 // Servers identifies PostgreSQL servers, and starts private ones.
@@ -27,8 +27,8 @@ func (s Servers) Forbid(ctx context.Context, guard *Guard, servers []string) err
 		}
 		at, err := s.Locate(ctx, server)
 		if err != nil {
-			return &hold.Refusal{
-				Kind:   hold.KindUnreachable,
+			return &failure.Refusal{
+				Kind:   failure.KindUnreachable,
 				Reason: "production_unreachable",
 				Err:    err,
 				Sentence: "the production server's identity cannot be read, so " + reason.Options(ctx).Server +

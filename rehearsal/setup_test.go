@@ -16,17 +16,20 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
@@ -81,7 +84,7 @@ func newTestSetup(t *testing.T, arms ...authority.Kind) *testSetup {
 		ID:       "reh-test",
 		Place:    place,
 		Arms:     arms,
-		Stores:   store.Opener{Wait: 2 * time.Second},
+		Stores:   stores.Opener{Wait: 2 * time.Second},
 		Flow:     s.newFlow,
 		Clock:    time.Now,
 		Guard:    &rehearsal.Guard{},
@@ -169,17 +172,17 @@ func (s *testSetup) useWorkload(lines ...string) {
 // onSQLite migrates the source to SQLite.
 func (s *testSetup) onSQLite() {
 	s.Helper()
-	s.executeToSQLite(cutover.CommandCutover)
+	s.executeToSQLite(request.CommandCutover)
 	s.source = authority.KindSQLite
 }
 
 // executeToSQLite previews and executes a command on the source, with SQLite as its target.
 func (s *testSetup) executeToSQLite(command string) cutover.Result {
 	s.Helper()
-	preview, err := s.flow().Run(s.Context(), cutover.Request{
+	preview, err := s.flow().Run(s.Context(), request.Request{
 		Command:     command,
 		OperationID: "op-1",
-		To:          cutover.Target{Kind: authority.KindSQLite},
+		To:          request.Target{Kind: authority.KindSQLite},
 	})
 	require.NoError(s, err)
 	result, err := s.flow().Run(s.Context(), preview.Next[0].Do)
@@ -190,7 +193,7 @@ func (s *testSetup) executeToSQLite(command string) cutover.Result {
 // commit writes to the source as an agent does.
 func (s *testSetup) commit(operationID string) {
 	s.Helper()
-	ref := (&side.Goal{Place: s.config.Place}).Ref(s.source, side.AccessWrite)
+	ref := (&storeops.Goal{Place: s.config.Place}).Ref(s.source, driver.AccessWrite)
 	source, err := s.config.Stores.Open(s.Context(), ref)
 	require.NoError(s, err)
 	defer func() { assert.NoError(s, source.Close()) }()
@@ -229,7 +232,7 @@ func (s *testSetup) run(ctx context.Context) (*evidence.Rehearsal, error) {
 func (s *testSetup) rehearseWhile(change func()) *evidence.Rehearsal {
 	s.Helper()
 	changeOnce := sync.OnceFunc(change)
-	s.config.Watch = func(p side.Progress) {
+	s.config.Watch = func(p progress.Report) {
 		if p.Act == "work" {
 			changeOnce()
 		}
@@ -280,7 +283,7 @@ func requireRollbacksProved(t *testing.T, report *evidence.Rehearsal, want int) 
 func requireReason(t *testing.T, err error, want string) {
 	t.Helper()
 	require.Error(t, err, "no refusal, want %s", want)
-	require.Equal(t, want, hold.AsRefusal(err).Reason, "wrong reason code for %q", err)
+	require.Equal(t, want, failure.AsRefusal(err).Reason, "wrong reason code for %q", err)
 }
 
 // writeTempFile writes a file in a new folder, and returns its path.

@@ -4,10 +4,10 @@ import (
 	"path/filepath"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/format/notchecked"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 )
 
 // endShadowCapture ends a running shadow on the base copy, so that the Goal can keep its own until the real move. An

@@ -10,12 +10,13 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // errSourceChanged reports that something other than agents' commits changed the source.
@@ -87,13 +88,13 @@ func (r *run) recheckSource(ctx context.Context) error {
 	}
 	phase.DurationMillis = r.elapsedMillis() - phase.StartMillis
 	r.report.Phases = append(r.report.Phases, phase)
-	r.noteUnchecked(failures.After(phase.Arm, phase.Name), r.shareableMessage(phase.Error, "the Goal's files changed"))
+	r.noteUnchecked(findings.After(phase.Arm, phase.Name), r.shareableMessage(phase.Error, "the Goal's files changed"))
 	return ctx.Err()
 }
 
 // findForeignChanges lists what something other than agents has changed, and counts the agents' commits.
 func (r *run) findForeignChanges(ctx context.Context, now fileStates) (changed []string, commits uint64, err error) {
-	source := r.storeRef(goalCopy{place: r.Place}, r.kind, side.AccessReadOnly)
+	source := r.storeRef(goalCopy{place: r.Place}, r.kind, driver.AccessReadOnly)
 	store := pathInCopy(r.Place, source.Path)
 	if r.remote != nil {
 		source = r.remote.ref
@@ -115,7 +116,7 @@ func (r *run) findForeignChanges(ctx context.Context, now fileStates) (changed [
 	if len(changed) > 0 || r.kind == authority.KindLegacy {
 		return changed, 0, nil
 	}
-	commits, err = side.ReadWithFallback(ctx, source, func(ref side.Ref) (uint64, error) {
+	commits, err = storeops.ReadWithFallback(ctx, source, func(ref driver.Ref) (uint64, error) {
 		return r.countAgentCommits(ctx, ref)
 	})
 	class, _ := authority.ReasonOf(err)
@@ -132,10 +133,10 @@ func (r *run) describeMarkdownChange(ctx context.Context, now fileStates) string
 		return ""
 	}
 	files := nameSourceFiles(r.Registration, changed)
-	source := r.storeRef(goalCopy{place: r.Place, registration: r.Registration}, r.kind, side.AccessReadOnly)
-	current, err := side.Query(ctx, r.Stores, source, side.History.Load)
+	source := r.storeRef(goalCopy{place: r.Place, registration: r.Registration}, r.kind, driver.AccessReadOnly)
+	current, err := storeops.Query(ctx, r.Stores, source, authority.History.Load)
 	if err != nil {
-		return files + " changed, and could not be read again: " + hold.FirstLine(err)
+		return files + " changed, and could not be read again: " + failure.FirstLine(err)
 	}
 	if authority.DigestOf(current.Projection) == r.copiedHead {
 		return ""
@@ -145,14 +146,14 @@ func (r *run) describeMarkdownChange(ctx context.Context, now fileStates) string
 
 // countAgentCommits counts the commits that agents made after the source was copied. It verifies the whole
 // history, so that new commits cannot hide another change.
-func (r *run) countAgentCommits(ctx context.Context, source side.Ref) (commits uint64, err error) {
+func (r *run) countAgentCommits(ctx context.Context, source driver.Ref) (commits uint64, err error) {
 	own := map[string]bool{}
 	for _, o := range r.workload.Operations {
 		own[o.ID] = true
 	}
-	g := &side.Goal{Stores: r.Stores}
-	err = g.With(ctx, source, func(store side.History) error {
-		if fencer, able := store.(side.Fencer); able {
+	g := &storeops.Goal{Stores: r.Stores}
+	err = g.With(ctx, source, func(store authority.History) error {
+		if fencer, able := store.(driver.Fencer); able {
 			if _, engaged, err := fencer.Fence(ctx); err != nil || engaged {
 				return errors.Join(err, errSourceChanged)
 			}

@@ -16,11 +16,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/follow"
+	"github.com/loopx-project/loopx-migrate/internal/engine/follow"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 const (
@@ -95,7 +95,7 @@ func TestOtherChangesToTheSourceFailTheRehearsal_Slow(t *testing.T) {
 func TestMigrationThatBeginsMeanwhileFailsTheRehearsal_Slow(t *testing.T) {
 	s := newTestSetup(t, authority.KindSQLite)
 
-	report := s.rehearseWhile(func() { s.executeToSQLite(cutover.CommandImport) })
+	report := s.rehearseWhile(func() { s.executeToSQLite(request.CommandImport) })
 
 	requireResult(t, report, evidence.Failed)
 	assertNotChecked(t, report, sourceChangedNote, "manifest.json")
@@ -105,7 +105,7 @@ func TestMigrationThatBeginsMeanwhileFailsTheRehearsal_Slow(t *testing.T) {
 // to the source.
 func TestImportMayFollowTheSourceDuringARehearsal(t *testing.T) {
 	s := newTestSetup(t, authority.KindSQLite)
-	imported := s.executeToSQLite(cutover.CommandImport)
+	imported := s.executeToSQLite(request.CommandImport)
 	follower := follow.Follower{
 		Flow:      s.flow(),
 		Migration: imported.MigrationID,
@@ -208,7 +208,7 @@ func (s *testSetup) runStatus() {
 	s.Helper()
 	status, err := s.flow().Status(s.Context())
 	require.NoError(s, err)
-	require.NoError(s, side.SaveLastSeen(s.Context(), s.flow().Goal(), status.Position.Newest()))
+	require.NoError(s, storeops.SaveLastSeen(s.Context(), s.flow().Goal(), status.Position.Newest()))
 }
 
 func TestSQLiteCheckpointIsNoChangeToTheSource_Slow(t *testing.T) {

@@ -8,20 +8,20 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
+	"github.com/loopx-project/loopx-migrate/internal/format/notchecked"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
-	"github.com/loopx-project/loopx-migrate/legacy"
-	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 // noteHoldsOfSource notes the holds that the real cutover raises, and that those of the copies cannot. A copy has no
 // registry and no project around it, and already has its new handoff mode. markdown is nil for a Goal in a store.
-func (r *run) noteHoldsOfSource(markdown *legacy.Goal) error {
+func (r *run) noteHoldsOfSource(markdown *markdown.Goal) error {
 	holds, err := hold.OtherActivity(r.Place, r.Registration)
 	if err != nil {
 		return err
@@ -35,7 +35,7 @@ func (r *run) noteHoldsOfSource(markdown *legacy.Goal) error {
 		holds = slices.Concat(holds, hold.Outside(r.Registration, id), ofFiles)
 	}
 	for _, h := range holds {
-		r.noteIgnoredHold(h, cutover.CommandCutover)
+		r.noteIgnoredHold(h, request.CommandCutover)
 	}
 	return nil
 }
@@ -56,7 +56,7 @@ func (r *run) noteLostTurns(ctx context.Context) error {
 	c := check.Checker{
 		Program:      r.program,
 		Installation: r.LoopX.installation(r.Registration.Project).Knowing(r.installed),
-		Goal:         &side.Goal{Place: r.base.place, Registration: r.base.registration, Stores: r.Stores},
+		Goal:         &storeops.Goal{Place: r.base.place, Registration: r.base.registration, Stores: r.Stores},
 	}
 	c.Installation.SkipCheck = false
 	c.Goal.Registration.Path = r.LoopX.Registry // the forecast only reads it
@@ -67,7 +67,7 @@ func (r *run) noteLostTurns(ctx context.Context) error {
 	}
 	for _, fault := range forecast.Faults {
 		h := hold.Hold{Code: reason.NoTurn, Record: cmp.Or(fault.TodoID, r.Place.GoalID()), Acceptable: true}
-		r.noteIgnoredHold(h, cutover.CommandCutover)
+		r.noteIgnoredHold(h, request.CommandCutover)
 	}
 	return nil
 }

@@ -5,13 +5,13 @@ import (
 	"context"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/format/notchecked"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/storecheck"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 // Reasons for a gap that are known before the arms are made.
@@ -29,7 +29,7 @@ var uncheckedLoopX = evidence.NotChecked{
 
 // refuseKnownGap ends a strict rehearsal that cannot check all that it must, before it makes the arms.
 func (r *run) refuseKnownGap(ctx context.Context) (err error) {
-	if !r.Strict || failures.First(r.report.Verdicts) != nil { // a difference matters more than a gap
+	if !r.Strict || findings.First(r.report.Verdicts) != nil { // a difference matters more than a gap
 		return nil
 	}
 	if r.sessions.local == nil { // it shows where LoopX's code is
@@ -39,7 +39,7 @@ func (r *run) refuseKnownGap(ctx context.Context) (err error) {
 	}
 	for _, kind := range append([]authority.Kind{r.kind}, r.Arms...) {
 		if gap := r.predictGap(kind); gap.Required {
-			return failures.RefuseKnownGap(gap, r.givenServer(), reason.Options(ctx))
+			return findings.RefuseKnownGap(gap, r.givenServer(), reason.Options(ctx))
 		}
 	}
 	return nil

@@ -3,8 +3,8 @@ package rehearsal
 import (
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/format/notchecked"
 )
 
 // necessity says whether a strict rehearsal fails if something was not checked.

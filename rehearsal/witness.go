@@ -8,20 +8,21 @@ import (
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/witness"
 	"github.com/loopx-project/loopx-migrate/parity"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/witness"
 )
 
 // Readers is the Witness that uses the independent readers of package witness. They read stores that are
 // not being written to, and are tested on deliberately corrupted copies of each. Both fields are required;
-// store.Opener and its method Witness serve.
+// stores.Opener and its method Witness serve.
 type Readers struct {
-	Stores side.Drivers
+	Stores driver.Drivers
 	// History opens a store for the witness. Calling release closes it.
-	History func(name string, ref side.Ref) (history *witness.History, release func() error, err error)
+	History func(name string, ref driver.Ref) (history *witness.History, release func() error, err error)
 }
 
 func (w Readers) validate() error {
@@ -76,7 +77,7 @@ func (w Readers) Testify(ctx context.Context, all []WitnessArm) (t WitnessReport
 }
 
 // Compare compares two stores.
-func (w Readers) Compare(ctx context.Context, left, right side.Ref) (t WitnessReport, err error) {
+func (w Readers) Compare(ctx context.Context, left, right driver.Ref) (t WitnessReport, err error) {
 	if err := w.validate(); err != nil {
 		return t, err
 	}
@@ -86,7 +87,7 @@ func (w Readers) Compare(ctx context.Context, left, right side.Ref) (t WitnessRe
 	}
 	t.Logical = map[string]string{}
 	var readings [2]*witness.Reading
-	for i, ref := range []side.Ref{left, right} {
+	for i, ref := range []driver.Ref{left, right} {
 		history, release, refused := w.History(names[i], ref)
 		if refused != nil {
 			return t, refused
@@ -109,15 +110,15 @@ func (w Readers) Compare(ctx context.Context, left, right side.Ref) (t WitnessRe
 // the witness on corrupted copies. If view is nil, it opens one.
 func (w Readers) readStore(
 	ctx context.Context,
-	ref side.Ref,
+	ref driver.Ref,
 	view authority.View,
 	history *witness.History,
 	said *WitnessReport,
 ) (*witness.Reading, error) {
 	r, err := witness.Read(ctx, history)
 	if defect, is := errors.AsType[*witness.Defect](err); is {
-		return nil, &hold.Refusal{
-			Kind:     hold.KindRefused,
+		return nil, &failure.Refusal{
+			Kind:     failure.KindRefused,
 			Reason:   "witness_defect",
 			Sentence: history.Name + ": " + defect.Error(),
 			Err:      err,
@@ -143,7 +144,7 @@ func (w Readers) readStore(
 
 func (w Readers) checkStoreReader(
 	ctx context.Context,
-	ref side.Ref,
+	ref driver.Ref,
 	view authority.View,
 	r *witness.Reading,
 ) (witness.Check, error) {
@@ -166,17 +167,17 @@ func (w Readers) checkStoreReader(
 func (t WitnessReport) Refusal() error {
 	for _, p := range t.Planted {
 		if !p.Found {
-			return hold.Refuse(hold.KindOther, "witness_unproved",
+			return failure.Refuse(failure.KindOther, "witness_unproved",
 				"the difference %q, planted on a copy of %s, was not found: the witness proves nothing", p.Name, p.Arm)
 		}
 	}
 	if len(t.Verdicts) == 0 {
-		return hold.Refuse(hold.KindOther, "witness_unproved", "the witness has compared nothing").
+		return failure.Refuse(failure.KindOther, "witness_unproved", "the witness has compared nothing").
 			WithRemedy("give it at least two arms")
 	}
 	for _, v := range t.Verdicts {
 		if v.Outcome != parity.Equal {
-			return hold.Refuse(hold.KindDiffers, "parity_differs",
+			return failure.Refuse(failure.KindDiffers, "parity_differs",
 				"the witness finds that the stores differ in %s", v.Check)
 		}
 	}
@@ -225,8 +226,8 @@ func (w Readers) readMarkdownFiles(ctx context.Context,
 		})
 		return nil
 	case errors.As(err, &defect):
-		return &hold.Refusal{
-			Kind:     hold.KindRefused,
+		return &failure.Refusal{
+			Kind:     failure.KindRefused,
 			Reason:   "witness_defect",
 			Sentence: a.Name + ": " + defect.Error(),
 			Err:      err,
@@ -264,7 +265,7 @@ func (w Readers) readMarkdownFiles(ctx context.Context,
 // read.
 func (w Readers) checkMarkdownHead(ctx context.Context,
 	a WitnessArm, r *witness.FilesReading, said *WitnessReport) error {
-	head, err := side.Query(ctx, w.Stores, a.Ref, side.History.Load)
+	head, err := storeops.Query(ctx, w.Stores, a.Ref, authority.History.Load)
 	if err != nil {
 		return err
 	}

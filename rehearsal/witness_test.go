@@ -8,16 +8,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
-var independentReaders = rehearsal.Readers{Stores: store.Opener{}, History: store.Opener{}.Witness}
+var independentReaders = rehearsal.Readers{Stores: stores.Opener{}, History: stores.Opener{}.Witness}
 
-func (s *testSetup) journalRef() side.Ref {
-	return (&side.Goal{Place: s.config.Place}).Ref(authority.KindFile, side.AccessReadOnly)
+func (s *testSetup) journalRef() driver.Ref {
+	return (&storeops.Goal{Place: s.config.Place}).Ref(authority.KindFile, driver.AccessReadOnly)
 }
 
 func TestWitnessAcceptsEqualStores(t *testing.T) {

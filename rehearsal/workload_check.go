@@ -6,12 +6,12 @@ import (
 	"fmt"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/coordination"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/format/coordination"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/jsondiff"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 )
 
 // operationError is the error with which the operation at an index ended a workload.
@@ -84,9 +84,9 @@ func (o Operation) arguments() canonical.Map {
 // whyNotExpressible says why Markdown files cannot take an operation, or returns "" if the error has another cause.
 func whyNotExpressible(o Operation, err error) string {
 	var field string
-	render, isRender := errors.AsType[*legacy.RenderError](err)
+	render, isRender := errors.AsType[*markdown.RenderError](err)
 	record, isRecord := errors.AsType[*head.RecordError](err)
-	_, isHeld := errors.AsType[*legacy.HoldError](err)
+	_, isHeld := errors.AsType[*markdown.HoldError](err)
 	switch {
 	case errors.Is(err, errNoSuchCommit):
 		return err.Error()
@@ -109,6 +109,6 @@ func (w Workload) refuseLine(index int, why string) error {
 	if index < len(w.lines) {
 		line = w.lines[index]
 	}
-	return hold.Refuse(hold.KindUsage, "workload_invalid", "%s", &WorkloadError{line, why}).
+	return failure.Refuse(failure.KindUsage, "workload_invalid", "%s", &WorkloadError{line, why}).
 		WithRemedy("correct that line of the workload")
 }

@@ -4,9 +4,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/coordination"
-	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/format/coordination"
 )
 
 // listRefusedOperations returns the lines of a workload file that an arm refused. Other workloads have no lines.

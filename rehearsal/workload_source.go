@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 // Source builds a workload, given the rehearsal's copy of the source store.
@@ -30,7 +30,7 @@ func FromHistory(n int, now func() time.Time) Source {
 	now = orSystemClock(now)
 	return func(ctx context.Context, source authority.Reader) (Workload, error) {
 		if source.Kind() == authority.KindLegacy {
-			return Workload{}, hold.Refuse(hold.KindUsage, "workload_not_recorded",
+			return Workload{}, failure.Refuse(failure.KindUsage, "workload_not_recorded",
 				"Markdown files have no history for %s to replay", reason.Options(ctx).RecordedWorkload).
 				WithRemedy("omit " + reason.Options(ctx).Workload + " to use the built-in one")
 		}
@@ -43,11 +43,11 @@ func FromHistory(n int, now func() time.Time) Source {
 func FromFile(path string) (Source, error) {
 	file, err := system.Open(path)
 	if err != nil {
-		return nil, hold.Unreachable("workload_unreachable", "the workload file cannot be read", err)
+		return nil, failure.Unreachable("workload_unreachable", "the workload file cannot be read", err)
 	}
 	w, err := ReadWorkload(file)
 	if err := errors.Join(err, file.Close()); err != nil {
-		return nil, hold.Refuse(hold.KindUsage, "workload_invalid", "%s (%s)", err, filepath.Base(path))
+		return nil, failure.Refuse(failure.KindUsage, "workload_invalid", "%s (%s)", err, filepath.Base(path))
 	}
 	return func(context.Context, authority.Reader) (Workload, error) { return w, nil }, nil
 }

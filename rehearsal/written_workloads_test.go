@@ -15,12 +15,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 func TestWrittenWorkloadsPass(t *testing.T) {
@@ -72,7 +73,7 @@ func TestWhatMarkdownCannotHoldIsRefusedBeforeAnyArmIsMade(t *testing.T) {
 			s := newTestSetup(t, authority.KindSQLite)
 			s.onMarkdownInMode("soft_claim")
 			s.useWorkload("", `{"operation_id":"w-0","op":"lag","rows":1,"page":1}`, line)
-			s.config.Watch = func(p side.Progress) { assert.NotEqual(t, "copy_arms", p.Act, "an arm was made") }
+			s.config.Watch = func(p progress.Report) { assert.NotEqual(t, "copy_arms", p.Act, "an arm was made") }
 
 			_, err := s.run(t.Context())
 
@@ -90,7 +91,7 @@ func TestCommitBeyondTheHeadOfAJournalIsRefused(t *testing.T) {
 		s.useWorkload(`{"operation_id":"w-0","op":"lag","rows":1,"page":1}`,
 			`{"operation_id":"w-1","op":"commit_again","cursor":`+cursor+`}`)
 		made := false
-		s.config.Watch = func(p side.Progress) { made = made || p.Act == "copy_arms" }
+		s.config.Watch = func(p progress.Report) { made = made || p.Act == "copy_arms" }
 
 		_, err := s.run(t.Context())
 
@@ -102,25 +103,25 @@ func TestCommitBeyondTheHeadOfAJournalIsRefused(t *testing.T) {
 
 // rewordingStores opens stores of some kinds that alter a Todo's note whenever they commit it.
 type rewordingStores struct {
-	side.Drivers
+	driver.Drivers
 	kinds []authority.Kind
 }
 
-func (s rewordingStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+func (s rewordingStores) Open(ctx context.Context, ref driver.Ref) (authority.History, error) {
 	opened, err := s.Drivers.Open(ctx, ref)
-	if err != nil || !slices.Contains(s.kinds, ref.Kind) || ref.Access != side.AccessWrite {
+	if err != nil || !slices.Contains(s.kinds, ref.Kind) || ref.Access != driver.AccessWrite {
 		return opened, err
 	}
-	if fencer, is := opened.(side.Fencer); is {
+	if fencer, is := opened.(driver.Fencer); is {
 		return struct {
 			rewordingStore
-			side.Fencer
+			driver.Fencer
 		}{rewordingStore{opened}, fencer}, nil
 	}
 	return rewordingStore{opened}, nil
 }
 
-type rewordingStore struct{ side.History }
+type rewordingStore struct{ authority.History }
 
 func (s rewordingStore) Commit(ctx context.Context, r authority.CommitRequest) (authority.Applied, error) {
 	state := head.Of(r.Projection)
@@ -149,14 +150,14 @@ func TestFailureNamesTheOperationTheTodoTheFieldAndBothValues(t *testing.T) {
 		require.NoError(t, err)
 		requireResult(t, report, evidence.Failed)
 		var screen strings.Builder
-		for _, line := range failures.Causes(report)[0].Lines {
+		for _, line := range findings.Causes(report)[0].Lines {
 			screen.WriteString(line[0] + ": " + line[1] + "\n")
 		}
 		for _, want := range []string{"commit: 3, operation w-2 (update_todo, line 3 of the workload)", "Todo: todo_rope",
 			"todos[todo_rope].note", `: "frayed"`, `: "sound"`, culprit} {
 			assert.Contains(t, screen.String(), want)
 		}
-		assert.Regexp(t, `(?m)^[-+] +"note": "sound"`, failures.Diff(report))
+		assert.Regexp(t, `(?m)^[-+] +"note": "sound"`, findings.Diff(report))
 		stored, err := report.Encode()
 		require.NoError(t, err)
 		assert.NotContains(t, string(stored), "frayed", "the result has a Todo's text")
@@ -168,7 +169,7 @@ func TestProgressCountsTheSteps(t *testing.T) {
 	s := newTestSetup(t, authority.KindSQLite)
 	var mu sync.Mutex
 	stepOf := map[string][2]int{}
-	s.config.Watch = func(p side.Progress) {
+	s.config.Watch = func(p progress.Report) {
 		mu.Lock()
 		defer mu.Unlock()
 		stepOf[p.Act] = [2]int{p.Step, p.Steps}

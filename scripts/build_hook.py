@@ -85,7 +85,7 @@ def find_commit() -> str | None:
 
 def package_version() -> str:
     """Returns the program's version. Without the commit, pip would skip an upgrade and report success."""
-    number = read_source("internal/build/version.go", r'^const releaseNumber = "(.*)"')
+    number = read_source("internal/system/build/version.go", r'^const releaseNumber = "(.*)"')
     commit = find_commit()
     return f"{number}+{commit}" if commit else number
 

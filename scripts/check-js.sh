@@ -13,7 +13,7 @@ if [ "$(cat "$tools/installed" 2>/dev/null)" != "${packages[*]}" ]; then
     echo "${packages[*]}" >"$tools/installed"
 fi
 
-files=(internal/sharing/gateway/hook.cjs internal/sharing/plain/plain.cjs internal/loopx/storecheck/driver.mjs "$@")
+files=(internal/loopx/gateway/hook.cjs internal/loopx/hook/plain.cjs internal/loopx/storecheck/driver.mjs "$@")
 "$tools/node_modules/.bin/tsc" --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2023 --module nodenext \
     --typeRoots "$tools/node_modules/@types" --types node "${files[@]}"
 "$tools/node_modules/.bin/oxlint" --deny-warnings -D correctness -D suspicious "${files[@]}"

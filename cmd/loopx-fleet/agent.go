@@ -13,12 +13,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/fleet"
-	"github.com/loopx-project/loopx-migrate/fleet/agent"
-	"github.com/loopx-project/loopx-migrate/fleet/ledger"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/build"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/fleet"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/agent"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/ledger"
+	"github.com/loopx-project/loopx-migrate/internal/system/build"
 )
 
 func (e *env) agentCommand() *cli.Command {
@@ -59,31 +59,31 @@ func (e *env) agentSettings(c *cli.Context) (s agent.Settings, err error) {
 	}
 	switch {
 	case s.Slots < 1 || s.FrozenAtMost < 0:
-		return s, hold.Refuse(hold.KindUsage, "flag_value", "--slots must be at least 1, and --frozen-at-most must not be negative")
+		return s, failure.Refuse(failure.KindUsage, "flag_value", "--slots must be at least 1, and --frozen-at-most must not be negative")
 	case (s.Postgres == "") != (s.Tenant == ""):
-		return s, hold.Refuse(hold.KindUsage, "flag_without_effect", "--postgres and --tenant go together")
-	case cmdline.HoldsPassword(s.Postgres):
+		return s, failure.Refuse(failure.KindUsage, "flag_without_effect", "--postgres and --tenant go together")
+	case argparse.HoldsPassword(s.Postgres):
 		return s, passwordInFlagError("--postgres")
-	case cmdline.HoldsPassword(s.RehearsalServer):
+	case argparse.HoldsPassword(s.RehearsalServer):
 		return s, passwordInFlagError("--rehearsal-server")
 	case c.String("state-dir") == "":
-		return s, hold.Refuse(hold.KindUsage, "state_dir_required", "the agent needs a directory for its state: give --state-dir")
+		return s, failure.Refuse(failure.KindUsage, "state_dir_required", "the agent needs a directory for its state: give --state-dir")
 	}
 	// These paths may come from variables, which the command line's expansion has not seen.
-	if s.Folder, err = filepath.Abs(cmdline.ExpandPath(c.String("state-dir"), e.warn)); err != nil {
+	if s.Folder, err = filepath.Abs(argparse.ExpandPath(c.String("state-dir"), e.warn)); err != nil {
 		return s, err
 	}
 	if s.Registries, err = parseRegistries(c.StringSlice("registry"), e.warn); err != nil {
 		return s, err
 	}
-	s.Program, err = findMigrateProgram(cmdline.ExpandPath(c.String("program"), e.warn))
+	s.Program, err = findMigrateProgram(argparse.ExpandPath(c.String("program"), e.warn))
 	return s, err
 }
 
 // passwordInFlagError returns the error for a flag that contains a password, which other processes could
 // read.
 func passwordInFlagError(flag string) error {
-	return hold.Refuse(hold.KindUsage, "password_on_command_line",
+	return failure.Refuse(failure.KindUsage, "password_on_command_line",
 		"%s holds a password, and every process of the host would see it: use PGPASSFILE, a service file or PGPASSWORD", flag)
 }
 
@@ -96,9 +96,9 @@ func parseRegistries(given []string, warn func(string)) (map[string]string, erro
 	for _, text := range given {
 		name, file, _ := strings.Cut(text, "=")
 		if !fleet.Name(name) || file == "" || files[name] != "" {
-			return nil, hold.Refuse(hold.KindUsage, "flag_value", "--registry is %q and must be NAME=FILE, each name once: lower-case letters, digits, dots and hyphens", text)
+			return nil, failure.Refuse(failure.KindUsage, "flag_value", "--registry is %q and must be NAME=FILE, each name once: lower-case letters, digits, dots and hyphens", text)
 		}
-		path, err := filepath.Abs(cmdline.ExpandPath(file, warn))
+		path, err := filepath.Abs(argparse.ExpandPath(file, warn))
 		if err != nil {
 			return nil, err
 		}
@@ -108,16 +108,16 @@ func parseRegistries(given []string, warn func(string)) (map[string]string, erro
 		}
 		for other, same := range files {
 			if same == path || os.SameFile(found[other], info) {
-				return nil, hold.Refuse(hold.KindUsage, "registry_twice", "%s and %s are the same registry, and two plans could move one Goal at a time", other, name)
+				return nil, failure.Refuse(failure.KindUsage, "registry_twice", "%s and %s are the same registry, and two plans could move one Goal at a time", other, name)
 			}
 		}
 		files[name], found[name] = path, info
 	}
 	switch len(files) {
 	case 0:
-		return nil, hold.Refuse(hold.KindUsage, "registry_required", "which Goals does this host have? Name LoopX's registry: --registry NAME=FILE")
+		return nil, failure.Refuse(failure.KindUsage, "registry_required", "which Goals does this host have? Name LoopX's registry: --registry NAME=FILE")
 	case len(away):
-		return nil, hold.Unreachable("registry_unreachable", "no registry can be read", errors.Join(away...))
+		return nil, failure.Unreachable("registry_unreachable", "no registry can be read", errors.Join(away...))
 	}
 	return files, nil
 }
@@ -144,7 +144,7 @@ func findMigrateProgram(named string) (string, error) {
 			break
 		}
 	}
-	return "", hold.Unreachable("program_missing", "loopx-migrate cannot be found; name it with --program", missing)
+	return "", failure.Unreachable("program_missing", "loopx-migrate cannot be found; name it with --program", missing)
 }
 
 func (e *env) versionCommand() *cli.Command {

@@ -9,8 +9,11 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // answer is the output of a command, both as text and as JSON.
@@ -43,9 +46,9 @@ func (a *answer) addFact(name string, value any) {
 // printAnswer prints the answer and err, if any, and returns the exit status.
 func (e *env) printAnswer(err error, asJSON bool) int {
 	a, status, exit := e.answer, "done", 0
-	var refusal *hold.Refusal
+	var refusal *failure.Refusal
 	if err != nil {
-		refusal = hold.AsRefusal(err)
+		refusal = failure.AsRefusal(err)
 		status, exit = statusByExitKind[refusal.Kind], int(refusal.Kind)
 	}
 	var out, complaint bytes.Buffer
@@ -60,18 +63,18 @@ func (e *env) printAnswer(err error, asJSON bool) int {
 	_, failed := e.stdout.Write(out.Bytes())
 	_, deaf := e.stderr.Write(complaint.Bytes())
 	if err = errors.Join(err, failed, deaf); err != nil && !errors.Is(err, syscall.EPIPE) && exit == 0 {
-		exit = int(hold.KindOther)
+		exit = int(failure.KindOther)
 	}
 	return exit
 }
 
-var statusByExitKind = map[hold.Kind]string{
-	hold.KindOther: "failed", hold.KindUsage: "usage", hold.KindRefused: "refused", hold.KindDiffers: "differs",
-	hold.KindConflict: "conflict", hold.KindUnproved: "unproved", hold.KindUnreachable: "unreachable", hold.KindInterrupted: "interrupted",
+var statusByExitKind = map[failure.Kind]string{
+	failure.KindOther: "failed", failure.KindUsage: "usage", failure.KindRefused: "refused", failure.KindDiffers: "differs",
+	failure.KindConflict: "conflict", failure.KindUnproved: "unproved", failure.KindUnreachable: "unreachable", failure.KindInterrupted: "interrupted",
 }
 
 // writeJSON writes the object of --output json.
-func (e *env) writeJSON(out *bytes.Buffer, status string, exit int, refusal *hold.Refusal) error {
+func (e *env) writeJSON(out *bytes.Buffer, status string, exit int, refusal *failure.Refusal) error {
 	reason, sentence := "done", e.answer.sentence
 	if refusal != nil {
 		reason, sentence = refusal.Reason, refusal.Sentence
@@ -80,15 +83,15 @@ func (e *env) writeJSON(out *bytes.Buffer, status string, exit int, refusal *hol
 		"schema_version": "loopx_fleet_result_v1", "command": e.answer.command, "status": status, "reason_code": reason,
 		"sentence": sentence, "exit": exit, "facts": e.answer.facts, "next": e.formatNextCommands(),
 	})
-	out.Write(append(screen.CleanJSON(text), '\n'))
+	out.Write(append(human.CleanJSON(text), '\n'))
 	return err
 }
 
 // writeText writes the answer as text to out. If the command failed, the error and the next commands go to
 // complaint.
-func (e *env) writeText(out, complaint *bytes.Buffer, refusal *hold.Refusal) error {
+func (e *env) writeText(out, complaint *bytes.Buffer, refusal *failure.Refusal) error {
 	for _, line := range e.answer.headlines {
-		fmt.Fprintln(out, screen.Clean(line))
+		fmt.Fprintln(out, human.Clean(line))
 	}
 	if e.answer.headlines != nil && e.answer.tables != nil {
 		out.WriteByte('\n')
@@ -101,7 +104,7 @@ func (e *env) writeText(out, complaint *bytes.Buffer, refusal *hold.Refusal) err
 			Action: strings.TrimSpace("loopx-fleet " + e.answer.command),
 			Cause:  strings.TrimSuffix(refusal.Sentence, "."),
 			Code:   refusal.Reason,
-			Wrap:   screen.Terminal(e.stderr),
+			Wrap:   system.Terminal(e.stderr),
 		}
 		if refusal.Err != nil {
 			p.Details = []string{refusal.Err.Error()}
@@ -110,7 +113,7 @@ func (e *env) writeText(out, complaint *bytes.Buffer, refusal *hold.Refusal) err
 		return nil
 	}
 	if e.answer.sentence != "" {
-		fmt.Fprintf(out, "%s\n", screen.CleanLines(e.answer.sentence, ""))
+		fmt.Fprintf(out, "%s\n", human.CleanLines(e.answer.sentence, ""))
 	}
 	out.WriteString(e.formatOffers(e.stdout))
 	return nil
@@ -120,7 +123,7 @@ func (e *env) writeText(out, complaint *bytes.Buffer, refusal *hold.Refusal) err
 func (e *env) formatNextCommands() []string {
 	lines := make([]string, len(e.answer.next))
 	for i, words := range e.answer.next {
-		lines[i] = screen.Shell(slices.Concat([]string{e.program}, e.typedGlobals, words))
+		lines[i] = cmdline.Shell(slices.Concat([]string{e.program}, e.typedGlobals, words))
 	}
 	return lines
 }

@@ -17,9 +17,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/ledgertest"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // TestMain lets the test binary be the program, by its name.

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/fleet"
-	"github.com/loopx-project/loopx-migrate/fleet/demo"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/fleet"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/demo"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // A loopx-migrate that finds different stores for one Goal, named in the file beside it.

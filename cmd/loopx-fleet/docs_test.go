@@ -11,14 +11,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/cmd/internal/words"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
 // The program understands every line that the README and the page about fleets show.
 func TestDocumentedLines(t *testing.T) {
-	program := words.Describe((&env{}).app(), nil)
+	program := argparse.Describe((&env{}).app(), nil)
 	shown := regexp.MustCompile(`(?m)^ *(?:\$ )?loopx-fleet (.*)$`)
 	word := regexp.MustCompile(`(?:'[^']*'|[^\s'])+`)
 	for _, page := range []string{"README.md", "docs/fleet.md"} {
@@ -35,7 +34,7 @@ func TestDocumentedLines(t *testing.T) {
 			for i := range typed {
 				typed[i] = strings.ReplaceAll(typed[i], "'", "")
 			}
-			if _, err := cmdline.Read(program, typed, nil); err != nil {
+			if _, err := argparse.Read(program, typed, nil); err != nil {
 				t.Errorf("%s: loopx-fleet %s: %v", page, line[1], err)
 			}
 		}
@@ -44,13 +43,13 @@ func TestDocumentedLines(t *testing.T) {
 
 // Every command is under one task, and each task begins with a line that the program understands.
 func TestTasks(t *testing.T) {
-	program := words.Describe((&env{}).app(), nil)
+	program := argparse.Describe((&env{}).app(), nil)
 	listed := map[string]int{}
 	for _, task := range tasks {
 		for _, name := range task.Commands {
 			listed[name]++
 		}
-		if _, err := cmdline.Read(program, strings.Fields(task.Example), nil); err != nil && !task.Brief {
+		if _, err := argparse.Read(program, strings.Fields(task.Example), nil); err != nil && !task.Brief {
 			t.Errorf("%s: %v", task.Title, err)
 		}
 	}
@@ -66,13 +65,13 @@ func TestTasks(t *testing.T) {
 }
 
 func TestDryRunNeverLeadsToACommandThatActsAtOnce(t *testing.T) {
-	program := words.Describe((&env{}).app(), nil)
+	program := argparse.Describe((&env{}).app(), nil)
 	for typed, want := range map[string]string{
 		"stop spring": "", "skip spring rest": "", "start spring": "start spring", "status": "status",
 	} {
-		_, err := cmdline.Read(program, strings.Fields(typed+" --dry-run"), nil)
+		_, err := argparse.Read(program, strings.Fields(typed+" --dry-run"), nil)
 
-		var refused *cmdline.Error
+		var refused *argparse.Error
 		require.ErrorAs(t, err, &refused, typed)
 		assert.Equal(t, want, strings.Join(refused.Meant, " "), typed)
 	}

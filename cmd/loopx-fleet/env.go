@@ -10,11 +10,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/cmd/internal/words"
-	"github.com/loopx-project/loopx-migrate/fleet/ledger"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/ledger"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // env holds the streams and the output of one run of the program.
@@ -41,7 +41,7 @@ func (e *env) app() *cli.App {
 		HideVersion: true, HideHelp: true,
 		Writer: e.stdout, ErrWriter: io.Discard, // errors are printed once, by printAnswer
 		Action: func(*cli.Context) error {
-			return hold.Refuse(hold.KindUsage, "command_required", "no command was given; see loopx-fleet --help")
+			return failure.Refuse(failure.KindUsage, "command_required", "no command was given; see loopx-fleet --help")
 		},
 		ExitErrHandler:            func(*cli.Context, error) {}, // the library would call os.Exit here
 		DisableSliceFlagSeparator: true,
@@ -69,7 +69,7 @@ func hideBuiltinHelp(commands []*cli.Command) []*cli.Command {
 }
 
 // tasks groups the commands by purpose, for the help.
-var tasks = []cmdline.Task{
+var tasks = []argparse.Task{
 	{Title: "Set up", Example: "install", Commands: []string{"install", "host"}},
 	{Title: "On each host", Example: "agent --registry NAME=FILE --state-dir DIR", Commands: []string{"agent"}},
 	{Title: "Move Goals", Example: "plan PLAN --to sqlite", Commands: []string{"plan", "accept", "approve", "start"}},
@@ -82,35 +82,35 @@ var tasks = []cmdline.Task{
 // run parses the arguments, runs the command and prints the answer. It returns the exit status.
 func (e *env) run(ctx context.Context, args []string) int {
 	app := e.app()
-	program := words.Describe(app, nil)
-	line, err := cmdline.Read(program, args, nil)
+	program := argparse.Describe(app, nil)
+	line, err := argparse.Read(program, args, nil)
 	if err == nil {
-		line = cmdline.ExpandPaths(program, line, e.warn)
+		line = argparse.ExpandPaths(program, line, e.warn)
 	}
 	e.typedGlobals = cmdline.Spell(line.Globals)
 	e.answer = &answer{}
 	switch {
 	case err != nil:
 	case line.Help && line.Words == nil:
-		e.answer.text = cmdline.Overview(program, tasks) + "\n" + cmdline.Flags(program, "With every command:")
+		e.answer.text = argparse.Overview(program, tasks) + "\n" + argparse.Flags(program, "With every command:")
 	case line.Help:
-		e.answer.text = cmdline.Help(program, line.Words)
-	case slices.ContainsFunc(e.typedGlobals, cmdline.HoldsPassword):
+		e.answer.text = argparse.Help(program, line.Words)
+	case slices.ContainsFunc(e.typedGlobals, argparse.HoldsPassword):
 		e.typedGlobals = nil // so that no printed command repeats the password
 		err = passwordInFlagError("--database")
 	default:
 		err = app.RunContext(ctx, slices.Concat([]string{app.Name}, line.Argv()))
 	}
-	if mistaken, is := errors.AsType[*cmdline.Error](err); is {
-		err = hold.Refuse(hold.KindUsage, mistaken.Reason, "%s", mistaken.Sentence)
+	if mistaken, is := errors.AsType[*argparse.Error](err); is {
+		err = failure.Refuse(failure.KindUsage, mistaken.Reason, "%s", mistaken.Sentence)
 		e.typedGlobals = nil // the corrected command already includes them
 		e.answer.addNextCommand(mistaken.Meant...)
 		e.answer.isTypo = true
 	}
-	return e.printAnswer(err, words.WantsJSON(args, nil))
+	return e.printAnswer(err, argparse.WantsJSON(args, nil))
 }
 
-func (e *env) warn(text string) { _, _ = fmt.Fprintln(e.stderr, screen.Clean(text)) }
+func (e *env) warn(text string) { _, _ = fmt.Fprintln(e.stderr, human.Clean(text)) }
 
 // withLedger wraps a command that needs the fleet's database, which it opens and closes.
 func (e *env) withLedger(run func(context.Context, *cli.Context, *ledger.Ledger) error) cli.ActionFunc {
@@ -122,7 +122,7 @@ func (e *env) withLedger(run func(context.Context, *cli.Context, *ledger.Ledger)
 		}
 		defer l.Close()
 		err = run(c.Context, c, l)
-		if err != nil && hold.AsRefusal(err).Reason == "plan_unknown" { // status lists the existing plans
+		if err != nil && failure.AsRefusal(err).Reason == "plan_unknown" { // status lists the existing plans
 			e.answer.next = [][]string{{"status"}}
 		}
 		return err

@@ -8,18 +8,18 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/fleet"
-	"github.com/loopx-project/loopx-migrate/fleet/ledger"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/fleet"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/ledger"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
 )
 
 func (e *env) goalsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "goals", Usage: "list the Goals of all hosts, with store and progress",
-		Category: cmdline.ChangesNoGoal,
+		Category: argparse.ChangesNoGoal,
 		Description: "The agents report them. The state is what the agent sees of a Goal (" + joinWithCommas(fleet.Standings) +
 			") or how far the newest request for it is (" + joinWithCommas(fleet.States) + ").",
 		Flags: []cli.Flag{
@@ -47,7 +47,7 @@ func joinWithCommas[T ~string](words []T) string {
 func (e *env) listGoals(ctx context.Context, c *cli.Context, l *ledger.Ledger) error {
 	limit := c.Int("limit")
 	if limit < 1 {
-		return hold.Refuse(hold.KindUsage, "flag_value", "--limit must be at least 1")
+		return failure.Refuse(failure.KindUsage, "flag_value", "--limit must be at least 1")
 	}
 	filter := fleet.Filter{Host: c.String("host"), Registry: c.String("registry"), Authority: c.String("authority"), State: c.String("state"), Hold: c.String("hold"), Plan: c.String("plan")}
 	if kind, known := storename.ParseKind(filter.Authority); known {

@@ -16,16 +16,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/fleet"
-	"github.com/loopx-project/loopx-migrate/fleet/control"
-	"github.com/loopx-project/loopx-migrate/fleet/demo"
-	"github.com/loopx-project/loopx-migrate/fleet/ledger"
-	"github.com/loopx-project/loopx-migrate/fleet/ledger/ledgertest"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/fleet"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/control"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/demo"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/ledger"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/goal/testwriter"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/writer"
+	"github.com/loopx-project/loopx-migrate/internal/test/ledgertest"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // binaries returns a folder with both programs. They are copies, because one looks for the other beside itself.
@@ -90,7 +91,7 @@ func (o *operator) writeAndReadReport(plan string) (r fleet.Record) {
 
 func commit(t *testing.T, place authority.Place, id string) {
 	t.Helper()
-	_, err := (writer.Writer{Place: place, Stores: store.Remembering(), LockWait: time.Minute}).Write(t.Context(), id)
+	_, err := (testwriter.Writer{Place: place, Stores: stores.Remembering(), LockWait: time.Minute}).Write(t.Context(), id)
 	require.NoError(t, err)
 }
 
@@ -196,11 +197,11 @@ func writeFile(t testing.TB, path, text string) {
 }
 
 func (p *port) holdsAll(t *testing.T, kind authority.Kind) {
-	ref := (&side.Goal{Place: p.place}).Ref(kind, side.AccessReadOnly)
+	ref := (&storeops.Goal{Place: p.place}).Ref(kind, driver.AccessReadOnly)
 	if kind == authority.KindPostgreSQL {
 		ref.Tenant, ref.Server = "harbour", strings.TrimPrefix(p.host.Flags[0], "--postgres=")
 	}
-	opened, err := store.Remembering().Open(t.Context(), ref)
+	opened, err := stores.Remembering().Open(t.Context(), ref)
 	if err != nil {
 		t.Errorf("%s: %v", p.place.GoalID(), err)
 		return

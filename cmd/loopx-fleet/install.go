@@ -6,10 +6,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/fleet"
-	"github.com/loopx-project/loopx-migrate/fleet/ledger"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/fleet"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/ledger"
 )
 
 func (e *env) installCommand() *cli.Command {
@@ -36,7 +36,7 @@ func (e *env) installCommand() *cli.Command {
 func (e *env) hostCommand() *cli.Command {
 	return &cli.Command{Name: "host", Usage: "the hosts of the fleet", ArgsUsage: "list|add|moved", Subcommands: []*cli.Command{{
 		Name: "list", Usage: "each host, and whether its agent works", Action: e.withLedger(e.listHosts),
-		Category: cmdline.ChangesNoGoal,
+		Category: argparse.ChangesNoGoal,
 	}, {
 		Name: "add", Usage: "register a host and its agent's database role", ArgsUsage: "HOST ROLE",
 		Description: "Run it as the role that ran install. The agent of the host connects as this role. It can work for no other host.",
@@ -54,7 +54,7 @@ func (e *env) moveHost(ctx context.Context, c *cli.Context, l *ledger.Ledger) er
 	host := c.Args().Get(0)
 	switch {
 	case !fleet.Name(host):
-		return hold.Refuse(hold.KindUsage, "argument_value", "write loopx-fleet host moved HOST")
+		return failure.Refuse(failure.KindUsage, "argument_value", "write loopx-fleet host moved HOST")
 	case !c.Bool("execute"):
 		e.answer.sentence = fmt.Sprintf("The next machine whose agent connects would speak for %s. The one that does now has the same Goals: "+
 			"make sure that it is off, and that no LoopX works there. This was a preview. Nothing was changed.", host)
@@ -68,7 +68,7 @@ func (e *env) moveHost(ctx context.Context, c *cli.Context, l *ledger.Ledger) er
 func (e *env) addHost(ctx context.Context, c *cli.Context, l *ledger.Ledger) error {
 	host, role := c.Args().Get(0), c.Args().Get(1)
 	if !fleet.Name(host) || role == "" {
-		return hold.Refuse(hold.KindUsage, "argument_value", "write loopx-fleet host add HOST ROLE; a host has lower-case letters, digits, dots and hyphens")
+		return failure.Refuse(failure.KindUsage, "argument_value", "write loopx-fleet host add HOST ROLE; a host has lower-case letters, digits, dots and hyphens")
 	}
 	e.answer.sentence = fmt.Sprintf("%s is the agent's role for %s.", role, host)
 	return l.AddHost(ctx, host, role)

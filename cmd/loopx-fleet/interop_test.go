@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/fleet"
+	"github.com/loopx-project/loopx-migrate/internal/fleet"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 

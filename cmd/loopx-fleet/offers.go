@@ -4,8 +4,8 @@ import (
 	"io"
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // purposes complete "To ...". A flag that changes a command's purpose follows its name.
@@ -28,7 +28,7 @@ func (e *env) formatOffers(to io.Writer) string {
 	var offers []screen.Offer
 	previous := ""
 	for _, words := range e.answer.next {
-		offer := screen.Offer{Command: screen.Shell(slices.Concat(program, words))}
+		offer := screen.Offer{Command: cmdline.Shell(slices.Concat(program, words))}
 		switch name := words[0]; {
 		case e.answer.isTypo:
 		case slices.Contains(words, "--execute") && name != "skip": // a preview's only command; skip has no preview

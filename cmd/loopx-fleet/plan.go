@@ -12,15 +12,17 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/fleet"
-	"github.com/loopx-project/loopx-migrate/fleet/board"
-	"github.com/loopx-project/loopx-migrate/fleet/control"
-	"github.com/loopx-project/loopx-migrate/fleet/ledger"
-	"github.com/loopx-project/loopx-migrate/fleet/wave"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
-	"github.com/loopx-project/loopx-migrate/internal/stores/downtime"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/fleet"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/board"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/control"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/ledger"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/wave"
+	"github.com/loopx-project/loopx-migrate/internal/store/downtime"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 func (e *env) planCommand() *cli.Command {
@@ -69,11 +71,11 @@ func (e *env) plan(ctx context.Context, c *cli.Context, l *ledger.Ledger) error 
 	name := c.Args().First()
 	switch {
 	case c.IsSet("to") && c.Bool("again"):
-		return hold.Refuse(hold.KindUsage, "flag_without_effect", "--again is for a plan that exists, and --to makes a new one")
+		return failure.Refuse(failure.KindUsage, "flag_without_effect", "--again is for a plan that exists, and --to makes a new one")
 	case c.IsSet("to"):
 		return e.draftPlan(ctx, c, l, name)
 	case slices.ContainsFunc(selectionFlags, c.IsSet):
-		return hold.Refuse(hold.KindUsage, "flag_without_effect", "the Goals of a plan are chosen when it is made, with --to; skip takes some out")
+		return failure.Refuse(failure.KindUsage, "flag_without_effect", "the Goals of a plan are chosen when it is made, with --to; skip takes some out")
 	case slices.ContainsFunc(limitFlags, c.IsSet):
 		e.answer.addNextCommand("plan", name)
 		e.answer.sentence = "The plan is changed. The agents look at every Goal again."
@@ -113,14 +115,14 @@ func applyLimitFlags(c *cli.Context, l fleet.Limits) (fleet.Limits, error) {
 		l.Waves = cmp.Or(l.Waves, wave.Default)
 	}
 	if c.IsSet("max-stall") && l.Stall <= 0 || l.Soak < 0 {
-		return l, hold.Refuse(hold.KindUsage, "flag_value", "--max-stall must be greater than zero, and --soak cannot be less")
+		return l, failure.Refuse(failure.KindUsage, "flag_value", "--max-stall must be greater than zero, and --soak cannot be less")
 	}
 	if !c.IsSet("hours") {
 		return l, nil
 	}
 	var err error
 	if l.From, l.Until, err = fleet.ParseHours(c.String("hours")); err != nil {
-		err = hold.Refuse(hold.KindUsage, "flag_value", "--hours: %v", err)
+		err = failure.Refuse(failure.KindUsage, "flag_value", "--hours: %v", err)
 	}
 	return l, err
 }
@@ -140,7 +142,7 @@ func (e *env) draftPlan(ctx context.Context, c *cli.Context, l *ledger.Ledger, n
 		named = append(named, key)
 	}
 	if named != nil && filter != (fleet.Filter{}) {
-		return hold.Refuse(hold.KindUsage, "flag_without_effect", "--goal names the Goals, so --host, --registry, --authority and --state would have no effect")
+		return failure.Refuse(failure.KindUsage, "flag_without_effect", "--goal names the Goals, so --host, --registry, --authority and --state would have no effect")
 	}
 	d, err := control.Draft(ctx, l, fleet.Plan{Name: name, Target: c.String("to"), Limits: limits}, filter, named)
 	if err != nil {
@@ -156,7 +158,7 @@ func (e *env) draftPlan(ctx context.Context, c *cli.Context, l *ledger.Ledger, n
 func parseGoalKey(text string) (fleet.Key, error) {
 	key, err := fleet.ParseKey(text)
 	if err != nil {
-		return key, hold.Refuse(hold.KindUsage, "argument_value", "%v", err)
+		return key, failure.Refuse(failure.KindUsage, "argument_value", "%v", err)
 	}
 	return key, nil
 }
@@ -264,7 +266,7 @@ func (e *env) showGoalsOverLimit(ctx context.Context, l *ledger.Ledger, p fleet.
 
 // fittingLimit returns a value for --max-stall that has room for an expected stall.
 func fittingLimit(expectedMillis int64) string {
-	return screen.Flag(downtime.LimitFor(time.Duration(expectedMillis) * time.Millisecond))
+	return human.FlagDuration(downtime.LimitFor(time.Duration(expectedMillis) * time.Millisecond))
 }
 
 // suggestNextSteps adds to the answer what the plan is waiting for, and the commands to run next.
@@ -285,7 +287,7 @@ func (e *env) suggestNextSteps(p fleet.Plan, found fleet.Forecast) {
 		e.answer.addNextCommand("plan", p.Name)
 	case len(found.Clashes) > 0:
 		e.answer.sentence = fmt.Sprintf("%s and %s have the same id, and one PostgreSQL tenant cannot hold both.", found.Clashes[0], found.Clashes[1])
-		e.answer.addNextCommand("skip", p.Name, found.Clashes[1].String(), "--reason", screen.ReasonToFill)
+		e.answer.addNextCommand("skip", p.Name, found.Clashes[1].String(), "--reason", human.ReasonToFill)
 	case found.States[fleet.Ready] < found.Goals:
 		e.answer.sentence = "It can start when every Goal is ready. Resolve what holds the others, on their hosts or with these commands, or skip them."
 		e.suggestHoldRemedies(p, found.Holds)
@@ -317,9 +319,9 @@ func (e *env) suggestHoldRemedies(p fleet.Plan, holds []fleet.HoldCount) {
 		e.answer.addNextCommand(change...)
 	}
 	if len(accept) > 2 {
-		e.answer.addNextCommand(append(accept, "--owner", screen.OwnerToFill, "--reason", screen.ReasonToFill)...)
+		e.answer.addNextCommand(append(accept, "--owner", human.OwnerToFill, "--reason", human.ReasonToFill)...)
 	}
-	e.answer.addNextCommand("skip", p.Name, "held", "--reason", screen.ReasonToFill)
+	e.answer.addNextCommand("skip", p.Name, "held", "--reason", human.ReasonToFill)
 	if draft {
 		e.answer.addNextCommand("plan", p.Name, "--again")
 	} else {
@@ -366,7 +368,7 @@ func (e *env) approveCommand() *cli.Command {
 			}
 			if digest == "" {
 				e.answer.addNextCommand("plan", name)
-				return hold.Refuse(hold.KindUsage, "flag_required", "approve needs --digest, as plan prints it")
+				return failure.Refuse(failure.KindUsage, "flag_required", "approve needs --digest, as plan prints it")
 			}
 			if err := control.Approve(ctx, l, name, digest); err != nil {
 				return err

@@ -15,8 +15,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/fleet/demo"
-	"github.com/loopx-project/loopx-migrate/fleet/ledger"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/demo"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/ledger"
 )
 
 // BenchmarkFleetProcessorTime moves Markdown Goals on three hosts to SQLite in ten waves, without LoopX. It reports

@@ -11,17 +11,17 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	migration "github.com/loopx-project/loopx-migrate/demo"
-	"github.com/loopx-project/loopx-migrate/fleet"
-	"github.com/loopx-project/loopx-migrate/fleet/demo"
+	"github.com/loopx-project/loopx-migrate/internal/fleet"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/demo"
+	"github.com/loopx-project/loopx-migrate/internal/selftest/tour"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
 // A legacy Goal is rehearsed, moves to PostgreSQL under an approval, and comes back by the commands that are printed.
 func TestALegacyGoalRehearsedAndRolledBack(t *testing.T) {
 	o := newOneHostFleet(t, 0)
-	target, err := migration.Server(t.Context())
+	target, err := tour.Server(t.Context())
 	require.NoError(t, err)
 	defer func() { require.NoError(t, target.Remove()) }()
 	server := pgstore.Server{DSN: target.URL("postgres", "loopx_admin")}

@@ -8,19 +8,20 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/fleet"
-	"github.com/loopx-project/loopx-migrate/fleet/ledger"
-	"github.com/loopx-project/loopx-migrate/fleet/report"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/fleet"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/ledger"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/report"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 func (e *env) reportCommand() *cli.Command {
 	return &cli.Command{
 		Name: "report", Usage: "write what happened in a plan, with the evidence of each Goal", ArgsUsage: "PLAN",
 		Description: "The folder can be checked without a network: loopx-fleet verify DIR. It holds no path and no address of yours.",
-		Flags: []cli.Flag{&cli.StringFlag{Name: "to", Category: cmdline.Destination,
+		Flags: []cli.Flag{&cli.StringFlag{Name: "to", Category: argparse.Destination,
 			Usage: "the `DIR` to write, empty or not there"}},
 		Action: e.withLedger(e.report),
 	}
@@ -29,7 +30,7 @@ func (e *env) reportCommand() *cli.Command {
 func (e *env) report(ctx context.Context, c *cli.Context, l *ledger.Ledger) error {
 	dir := c.String("to")
 	if dir == "" {
-		return hold.Refuse(hold.KindUsage, "flag_required", "report needs --to DIR")
+		return failure.Refuse(failure.KindUsage, "flag_required", "report needs --to DIR")
 	}
 	w, err := report.Write(ctx, l, c.Args().First(), dir)
 	if err != nil {
@@ -51,7 +52,7 @@ func (e *env) report(ctx context.Context, c *cli.Context, l *ledger.Ledger) erro
 func (e *env) verifyCommand() *cli.Command {
 	return &cli.Command{
 		Name: "verify", Usage: "check a report and all evidence in it, without a network", ArgsUsage: "DIR",
-		Category: cmdline.ChangesNoGoal,
+		Category: argparse.ChangesNoGoal,
 		Flags:    []cli.Flag{&cli.StringFlag{Name: "seal", Usage: "the `SHA256` that report printed: it must be that report"}},
 		Action:   e.verify,
 	}
@@ -64,7 +65,7 @@ func (e *env) verify(c *cli.Context) error {
 		return err
 	}
 	if want := strings.TrimPrefix(c.String("seal"), "sha256:"); want != "" && want != checked.Index.Seal && len(altered) == 0 {
-		return hold.Refuse(hold.KindDiffers, "report_other", "this is another report: its checksum is %s", checked.Index.Seal)
+		return failure.Refuse(failure.KindDiffers, "report_other", "this is another report: its checksum is %s", checked.Index.Seal)
 	}
 	e.answer.addFact("checked", checked)
 	if len(altered) > 0 {
@@ -75,10 +76,10 @@ func (e *env) verify(c *cli.Context) error {
 		}
 		e.answer.tables = []screen.Table{table}
 		e.answer.addFact("altered", names)
-		return hold.Refuse(hold.KindDiffers, "report_altered", "the report is not as it was written: %s", altered[0])
+		return failure.Refuse(failure.KindDiffers, "report_altered", "the report is not as it was written: %s", altered[0])
 	}
 	e.answer.sentence = fmt.Sprintf("The report is as it was written on %s. Files: %d. Moves with evidence: %d. Its checksum is %s",
-		checked.Index.MadeAt.Format(screen.TimeLayout), len(checked.Index.Parts)-checked.Evidence, checked.Evidence, checked.Index.Seal)
+		checked.Index.MadeAt.Format(human.TimeLayout), len(checked.Index.Parts)-checked.Evidence, checked.Evidence, checked.Index.Seal)
 	if len(checked.Unproved) > 0 {
 		table := screen.Table{Head: []string{"page not verified"}}
 		for _, name := range checked.Unproved {

@@ -9,12 +9,13 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/fleet"
-	"github.com/loopx-project/loopx-migrate/fleet/control"
-	"github.com/loopx-project/loopx-migrate/fleet/ledger"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/fleet"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/control"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/ledger"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 func (e *env) rollbackCommand() *cli.Command {
@@ -39,7 +40,7 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, l *ledger.Ledger) er
 	var back control.Back
 	switch {
 	case c.IsSet("as") && digest != "":
-		return hold.Refuse(hold.KindUsage, "flag_without_effect", "--as drafts a plan and --execute rolls back at once: give one of them")
+		return failure.Refuse(failure.KindUsage, "flag_without_effect", "--as drafts a plan and --execute rolls back at once: give one of them")
 	case c.IsSet("as"):
 		back, err = control.DraftRollback(ctx, l, name, part, c.String("as"))
 	case digest == "":
@@ -49,7 +50,7 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, l *ledger.Ledger) er
 	}
 	if err != nil {
 		for _, other := range back.Waiting {
-			e.answer.addNextCommand("skip", other.Plan, other.Key.String(), "--reason", screen.ReasonToFill)
+			e.answer.addNextCommand("skip", other.Plan, other.Key.String(), "--reason", human.ReasonToFill)
 		}
 		if len(back.Goals) > 0 {
 			e.answer.addNextCommand("rollback", name, part.String())

@@ -24,14 +24,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	migration "github.com/loopx-project/loopx-migrate/demo"
-	"github.com/loopx-project/loopx-migrate/fleet"
-	"github.com/loopx-project/loopx-migrate/fleet/demo"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/fleet"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/demo"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/goal/testwriter"
+	"github.com/loopx-project/loopx-migrate/internal/selftest/tour"
+	"github.com/loopx-project/loopx-migrate/internal/store/filestore"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/store/filestore"
-	"github.com/loopx-project/loopx-migrate/writer"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // voyage is a Goal of the great test. A third each come from legacy files, a journal and SQLite.
@@ -70,7 +70,7 @@ func TestAFleetThroughTrouble(t *testing.T) {
 	}
 	defer log.Close()
 	site.Log = log
-	target, err := migration.Server(ctx)
+	target, err := tour.Server(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -375,7 +375,7 @@ func (p *voyage) write(ctx context.Context) {
 	for n := 0; ctx.Err() == nil; time.Sleep(time.Second + rand.N(time.Second)) {
 		n++
 		id := fmt.Sprintf("written-%04d", n)
-		if _, err := (writer.Writer{Place: p.place, Stores: store.Remembering(), LockWait: 10 * time.Second}).Write(context.Background(), id); err == nil {
+		if _, err := (testwriter.Writer{Place: p.place, Stores: stores.Remembering(), LockWait: 10 * time.Second}).Write(context.Background(), id); err == nil {
 			p.acked = append(p.acked, id)
 		}
 	}

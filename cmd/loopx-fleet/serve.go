@@ -12,10 +12,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/fleet/board"
-	"github.com/loopx-project/loopx-migrate/fleet/control"
-	"github.com/loopx-project/loopx-migrate/fleet/ledger"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/board"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/control"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/ledger"
 )
 
 func (e *env) serveCommand() *cli.Command {
@@ -36,7 +36,7 @@ func (e *env) serve(ctx context.Context, c *cli.Context, l *ledger.Ledger) error
 	if me, err := l.Me(ctx); err != nil {
 		return err
 	} else if !me.Operator {
-		return hold.Refuse(hold.KindRefused, "permission_denied", "%s is no operator, and only those can let a wave begin; grant it loopx_fleet_operator, or serve as another role", me.Name)
+		return failure.Refuse(failure.KindRefused, "permission_denied", "%s is no operator, and only those can let a wave begin; grant it loopx_fleet_operator, or serve as another role", me.Name)
 	}
 	settings, err := loadTLSConfig(c.String("tls-cert"), c.String("tls-key"))
 	if err != nil {
@@ -44,11 +44,11 @@ func (e *env) serve(ctx context.Context, c *cli.Context, l *ledger.Ledger) error
 	}
 	address := c.String("listen")
 	if settings == nil && !isLoopbackAddress(address) {
-		return hold.Refuse(hold.KindUsage, "tls_required", "other hosts can reach %s, and passwords would travel there in clear text; give --tls-cert and --tls-key, or an address such as 127.0.0.1:8520", address)
+		return failure.Refuse(failure.KindUsage, "tls_required", "other hosts can reach %s, and passwords would travel there in clear text; give --tls-cert and --tls-key, or an address such as 127.0.0.1:8520", address)
 	}
 	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", address)
 	if err != nil {
-		return hold.Refuse(hold.KindRefused, "address_refused", "the page cannot be served at %s: %v", address, err)
+		return failure.Refuse(failure.KindRefused, "address_refused", "the page cannot be served at %s: %v", address, err)
 	}
 	scheme := "http"
 	if settings != nil {
@@ -91,7 +91,7 @@ func loadTLSConfig(cert, key string) (*tls.Config, error) {
 	}
 	pair, err := tls.LoadX509KeyPair(cert, key)
 	if err != nil {
-		return nil, hold.Refuse(hold.KindUsage, "certificate_unreadable", "--tls-cert and --tls-key do not hold a certificate and its key: %v", err)
+		return nil, failure.Refuse(failure.KindUsage, "certificate_unreadable", "--tls-cert and --tls-key do not hold a certificate and its key: %v", err)
 	}
 	return &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"}}, nil
 }

@@ -10,13 +10,15 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/fleet"
-	"github.com/loopx-project/loopx-migrate/fleet/control"
-	"github.com/loopx-project/loopx-migrate/fleet/ledger"
-	"github.com/loopx-project/loopx-migrate/fleet/wave"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/fleet"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/control"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/ledger"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/wave"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 func executeFlag() cli.Flag { return &cli.BoolFlag{Name: "execute", Usage: "do what the preview says"} }
@@ -32,7 +34,7 @@ func planDigestFlag() cli.Flag {
 // readDigestFlag returns the value of --digest or of its alias --plan-digest.
 func readDigestFlag(c *cli.Context) (string, error) {
 	if c.IsSet("digest") && c.IsSet("plan-digest") {
-		return "", hold.Refuse(hold.KindUsage, "flag_without_effect", "--digest and --plan-digest are the same flag: give one of them")
+		return "", failure.Refuse(failure.KindUsage, "flag_without_effect", "--digest and --plan-digest are the same flag: give one of them")
 	}
 	return cmp.Or(c.String("digest"), c.String("plan-digest")), nil
 }
@@ -44,7 +46,7 @@ func digestToExecute(c *cli.Context) (string, error) {
 		return "", err
 	}
 	if c.Bool("execute") != (digest != "") {
-		return "", hold.Refuse(hold.KindUsage, "flag_without_effect", "--digest and --execute go together: run %s without both, and then the command that it prints", c.Command.Name)
+		return "", failure.Refuse(failure.KindUsage, "flag_without_effect", "--digest and --execute go together: run %s without both, and then the command that it prints", c.Command.Name)
 	}
 	return digest, nil
 }
@@ -96,7 +98,7 @@ func (e *env) start(ctx context.Context, c *cli.Context, l *ledger.Ledger) error
 // adviseAfterRefusedStart adds the commands that make a plan ready to start, and returns the error refused
 // unchanged.
 func (e *env) adviseAfterRefusedStart(ctx context.Context, l *ledger.Ledger, name string, refused error) error {
-	if hold.AsRefusal(refused).Kind == hold.KindUsage {
+	if failure.AsRefusal(refused).Kind == failure.KindUsage {
 		return refused
 	}
 	if p, found, err := control.Look(ctx, l, name); err == nil {
@@ -119,7 +121,7 @@ func waveTable(lots []fleet.Lot) screen.Table {
 		}
 		size := "" // Markdown files have no recorded size
 		if w.Bytes > 0 {
-			size = screen.Size(w.Bytes)
+			size = human.Size(w.Bytes)
 		}
 		table.Add(strconv.Itoa(w.Wave), strconv.Itoa(w.Goals), strconv.Itoa(w.Hosts), size, first)
 	}
@@ -150,7 +152,7 @@ func (e *env) continueCommand() *cli.Command {
 			first, err := control.Continue(ctx, l, name)
 			if first != nil {
 				e.answer.addNextCommand("retry", name, first.Key.String())
-				e.answer.addNextCommand("skip", name, first.Key.String(), "--reason", screen.ReasonToFill)
+				e.answer.addNextCommand("skip", name, first.Key.String(), "--reason", human.ReasonToFill)
 			}
 			return err
 		})
@@ -183,7 +185,7 @@ func (e *env) retry(ctx context.Context, c *cli.Context, l *ledger.Ledger) error
 func (e *env) skipCommand() *cli.Command {
 	return &cli.Command{
 		Name: "skip", Usage: "take a Goal out of its plan", ArgsUsage: "PLAN GOAL",
-		Category:    cmdline.ActsAtOnce,
+		Category:    argparse.ActsAtOnce,
 		Description: "The Goal stays as it is. In place of a Goal, held takes out all that are held, and rest all that have not begun to move; that also discards a draft.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "reason", Usage: "why, in a few `WORDS`; it goes on record"},
@@ -210,7 +212,7 @@ func (e *env) skip(ctx context.Context, c *cli.Context, l *ledger.Ledger) error 
 		return control.SkipAnyway(ctx, l, name, goal, reason)
 	}
 	err = control.Skip(ctx, l, name, goal, reason)
-	if err != nil && slices.Contains([]string{"goal_moved", "agent_silent"}, hold.AsRefusal(err).Reason) {
+	if err != nil && slices.Contains([]string{"goal_moved", "agent_silent"}, failure.AsRefusal(err).Reason) {
 		e.answer.next = nil
 		skip := cmdline.New("skip", cmdline.Separate("reason", reason), cmdline.On("execute"))
 		e.answer.addNextCommand(skip.WithArgument(name).WithArgument(what).Argv()...)

@@ -11,19 +11,19 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/fleet"
-	"github.com/loopx-project/loopx-migrate/fleet/board"
-	"github.com/loopx-project/loopx-migrate/fleet/ledger"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/fleet"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/board"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/ledger"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 func (e *env) statusCommand() *cli.Command {
 	return &cli.Command{
 		Name: "status", Usage: "show problems and the progress of plans", ArgsUsage: "[PLAN]",
-		Category: cmdline.ChangesNoGoal,
+		Category: argparse.ChangesNoGoal,
 		Description: "It exits with status 6 if a Goal has been frozen for over a minute, has moved and is not live in its target, failed a health check, could be neither moved nor reverted, " +
 			"or was being moved or checked when its agent stopped reporting.",
 		Flags:  []cli.Flag{&cli.BoolFlag{Name: "watch", Usage: "keep it up to date until Ctrl-C; in a pipe print what changes"}},
@@ -37,7 +37,7 @@ func (e *env) status(ctx context.Context, c *cli.Context, l *ledger.Ledger) erro
 	case !c.Bool("watch"):
 		return e.showStatusOnce(ctx, l, plan)
 	case c.String("output") == "json":
-		return hold.Refuse(hold.KindUsage, "watch_needs_table", "--watch prints more than one answer and JSON is one object; run status again instead")
+		return failure.Refuse(failure.KindUsage, "watch_needs_table", "--watch prints more than one answer and JSON is one object; run status again instead")
 	}
 	return e.watchStatus(ctx, l, plan)
 }
@@ -72,7 +72,7 @@ func (e *env) watchStatus(ctx context.Context, l *ledger.Ledger, plan string) er
 		}
 		*e.answer = last // keep the last screen: the database may become reachable again
 		if ctx.Err() == nil {
-			e.answer.sentence = "The last refresh failed: " + hold.AsRefusal(next).Sentence + "."
+			e.answer.sentence = "The last refresh failed: " + failure.AsRefusal(next).Sentence + "."
 		}
 	}
 	return err

@@ -18,13 +18,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	migration "github.com/loopx-project/loopx-migrate/demo"
-	"github.com/loopx-project/loopx-migrate/fleet"
-	"github.com/loopx-project/loopx-migrate/fleet/child"
-	"github.com/loopx-project/loopx-migrate/fleet/demo"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/fleet"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/child"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/demo"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/selftest/tour"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // victim is a Goal whose plan is done.
@@ -141,13 +141,13 @@ func (o *operator) lay(h *demo.Host, c condition) victim {
 		require.NoError(t, h.Lay())
 	}
 	if c.to == "postgresql" {
-		server, err := migration.Server(t.Context())
+		server, err := tour.Server(t.Context())
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, server.Remove()) })
 		v.server = pgtest.Database{Cluster: &pgtest.Cluster{Cluster: server}, Name: "postgres"}
 		h.Flags = []string{"--postgres=" + server.URL("postgres", "loopx_admin"), "--tenant=harbour"}
 	}
-	set, err := goals.Open(goals.Choice{Registry: h.Registries[0]}, goals.Environment)
+	set, err := locate.Open(locate.Choice{Registry: h.Registries[0]}, locate.Environment)
 	require.NoError(t, err)
 	home, err := set.Home(set.IDs[0])
 	require.NoError(t, errors.Join(err, h.Start()))

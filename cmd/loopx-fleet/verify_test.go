@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/fleet"
-	"github.com/loopx-project/loopx-migrate/fleet/report"
+	"github.com/loopx-project/loopx-migrate/internal/fleet"
+	"github.com/loopx-project/loopx-migrate/internal/fleet/report"
 )
 
 // emptyPlan is a finished plan without Goals.

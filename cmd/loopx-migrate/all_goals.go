@@ -9,21 +9,22 @@ import (
 	"github.com/urfave/cli/v2"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
-	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/format/registry"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
-	"github.com/loopx-project/loopx-migrate/view"
 )
 
 func allFlag() cli.Flag {
@@ -34,7 +35,7 @@ func allFlag() cli.Flag {
 func (e *env) isBatch(c *cli.Context) bool { return c.Bool("all") && e.declared.ActionForAll != nil }
 
 // runForAllGoals runs a command with --all.
-func (e *env) runForAllGoals(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) runForAllGoals(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	if c.IsSet("rehearsal") {
 		return e.adviseRehearsedGoal(c.String("rehearsal")), usageError("flags_exclude", "--rehearsal applies to one Goal: give --goal-id in place of --all")
 	}
@@ -52,11 +53,11 @@ func (e *env) runForAllGoals(ctx context.Context, c *cli.Context, g globals) (*a
 }
 
 // batchAction is the work of a command on several Goals.
-type batchAction func(context.Context, *cli.Context, globals, []discovery.Found) (*answer.Answer, error)
+type batchAction func(context.Context, *cli.Context, globals, []discovery.Found) (*output.Answer, error)
 
 // forSelectedGoals returns an action that runs a batch for the Goals that --all selects, and names the others.
 func (e *env) forSelectedGoals(run batchAction) action {
-	return func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+	return func(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 		ctx, endLoopX := e.shareLoopX(ctx)
 		defer endLoopX()
 		selected, others, err := e.selectGoals(g.Choice)
@@ -71,7 +72,7 @@ func (e *env) forSelectedGoals(run batchAction) action {
 
 // hasNothingToMigrate reports whether cutover --all has failed to select Goals only because LoopX was never used
 // here, as at the first start of a container. Under sudo, or without a home folder, it has looked in the wrong place.
-func (e *env) hasNothingToMigrate(c goals.Choice, err error) bool {
+func (e *env) hasNothingToMigrate(c locate.Choice, err error) bool {
 	around, unknown := e.readSurroundings()
 	isOwnHome := unknown == nil && pathname.Exists(around.Home) && e.getenv("SUDO_USER") == ""
 	if !e.declared.BeginsMigration || !isOwnHome || !isMissingRegistry(c, err) || around.Registry != "" {
@@ -81,7 +82,7 @@ func (e *env) hasNothingToMigrate(c goals.Choice, err error) bool {
 	return project == "" && len(e.findUnlistedFiles(c)) == 0
 }
 
-func (e *env) showAllStatuses(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) showAllStatuses(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	if c.Bool("strict") {
 		return e.checkAllGoalsStrictly(ctx, g)
 	}
@@ -90,11 +91,11 @@ func (e *env) showAllStatuses(ctx context.Context, c *cli.Context, g globals) (*
 
 func (e *env) examineAll(
 	ctx context.Context, _ *cli.Context, g globals, found []discovery.Found,
-) (*answer.Answer, error) {
+) (*output.Answer, error) {
 	return e.dialogEnv(g).ExamineAll(ctx, found)
 }
 
-func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, all []discovery.Found) (*answer.Answer, error) {
+func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, all []discovery.Found) (*output.Answer, error) {
 	d, r, err := e.newBatch(c, g)
 	var since time.Time
 	if err == nil && c.IsSet("since") {
@@ -111,8 +112,8 @@ func (e *env) moveAll(ctx context.Context, c *cli.Context, g globals, all []disc
 }
 
 // adviseRehearsedGoal advises the typed command for the one Goal that a rehearsal has tried.
-func (e *env) adviseRehearsedGoal(file string) *answer.Answer {
-	a := &answer.Answer{}
+func (e *env) adviseRehearsedGoal(file string) *output.Answer {
+	a := &output.Answer{}
 	if rehearsed, err := rehearsal.Read(file); err == nil && rehearsed != nil {
 		a.Next = e.retry().Without("all").WithGlobal("goal-id", rehearsed.GoalID).Argv()
 	}
@@ -120,7 +121,7 @@ func (e *env) adviseRehearsedGoal(file string) *answer.Answer {
 }
 
 // checkAllGoalsStrictly runs status --all --strict. It fails if it finds no Goal, since it has then checked nothing.
-func (e *env) checkAllGoalsStrictly(ctx context.Context, g globals) (*answer.Answer, error) {
+func (e *env) checkAllGoalsStrictly(ctx context.Context, g globals) (*output.Answer, error) {
 	ctx, endLoopX := e.shareLoopX(ctx)
 	defer endLoopX()
 	selected, others, err := e.selectGoalsFor(discovery.ToMonitor, g.Choice)
@@ -128,7 +129,7 @@ func (e *env) checkAllGoalsStrictly(ctx context.Context, g globals) (*answer.Ans
 		return e.answerWithOtherGoals(others), err
 	}
 	if len(selected) == 0 {
-		a := &answer.Answer{}
+		a := &output.Answer{}
 		e.nameOtherGoals(a, others)
 		return a, noGoalFoundError("nothing was checked")
 	}
@@ -142,13 +143,13 @@ func (e *env) checkAllGoalsStrictly(ctx context.Context, g globals) (*answer.Ans
 }
 
 func noGoalFoundError(consequence string) error {
-	return hold.Refuse(hold.KindRefused, "goal_not_registered",
+	return failure.Refuse(failure.KindRefused, "goal_not_registered",
 		"no Goal was found, so %s", consequence).
 		WithRemedy("if this user's home folder is not the agents', give --runtime-root")
 }
 
 // newBatch checks every flag before the first Goal is read.
-func (e *env) newBatch(c *cli.Context, g globals) (d *dialog.Dialog, r cutover.Request, err error) {
+func (e *env) newBatch(c *cli.Context, g globals) (d *dialog.Dialog, r request.Request, err error) {
 	if d, err = e.newDialog(c, g); err != nil {
 		return nil, r, err
 	}
@@ -165,14 +166,14 @@ func (e *env) newBatch(c *cli.Context, g globals) (d *dialog.Dialog, r cutover.R
 			return nil, r, usageError("hold_accepted_by_record", "the hold %s must be accepted for one Goal at a time, without --all", a.Hold)
 		}
 	}
-	if r.Command == cutover.CommandCutover {
-		if r.To, err = migrate.At(goals.Home{}, g.options()).ParseTarget(c.String("to")); err != nil {
+	if r.Command == request.CommandCutover {
+		if r.To, err = migrate.At(locate.Home{}, g.options()).ParseTarget(c.String("to")); err != nil {
 			return nil, r, err
 		}
 		if r.To.Kind == authority.KindLegacy {
 			const remedy = "run `loopx-migrate rollback --all --confirm` for the Goals that came from Markdown, " +
 				"and `loopx-migrate cutover --to markdown --goal-id ID --confirm` for each other one"
-			refusal := hold.Refuse(hold.KindUsage, "store_url_invalid", "Markdown files cannot be a target of --all")
+			refusal := failure.Refuse(failure.KindUsage, "store_url_invalid", "Markdown files cannot be a target of --all")
 			return nil, r, refusal.WithRemedy(remedy)
 		}
 		if r.To.Kind == "" || r.To.Elsewhere() {
@@ -184,13 +185,13 @@ func (e *env) newBatch(c *cli.Context, g globals) (d *dialog.Dialog, r cutover.R
 }
 
 // selectGoals returns the Goals that a command with --all may change, and the others that were found.
-func (e *env) selectGoals(choice goals.Choice) (selected, others []discovery.Found, err error) {
+func (e *env) selectGoals(choice locate.Choice) (selected, others []discovery.Found, err error) {
 	return e.selectGoalsFor(discovery.ToChange, choice)
 }
 
 // selectGoalsFor searches the home folder only on a machine without a runtime root, where the command has no work
 // and other roots are the likely cause.
-func (e *env) selectGoalsFor(p discovery.Purpose, c goals.Choice) (selected, others []discovery.Found, err error) {
+func (e *env) selectGoalsFor(p discovery.Purpose, c locate.Choice) (selected, others []discovery.Found, err error) {
 	around, err := e.readSurroundings()
 	if err != nil {
 		return nil, nil, err
@@ -203,11 +204,11 @@ func (e *env) selectGoalsFor(p discovery.Purpose, c goals.Choice) (selected, oth
 }
 
 // answerWithOtherGoals is the answer of a command that has found no Goal to act on. It is nil without others.
-func (e *env) answerWithOtherGoals(others []discovery.Found) *answer.Answer {
+func (e *env) answerWithOtherGoals(others []discovery.Found) *output.Answer {
 	if len(others) == 0 {
 		return nil
 	}
-	a := &answer.Answer{}
+	a := &output.Answer{}
 	e.nameOtherGoals(a, others)
 	return a
 }
@@ -221,7 +222,7 @@ type otherGoal struct {
 
 // nameOtherGoals lists the Goals that a command has left alone, each with the same command for that Goal,
 // without the global flags in omitted. It adds the project's state files that no registry lists.
-func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted ...string) {
+func (e *env) nameOtherGoals(a *output.Answer, others []discovery.Found, omitted ...string) {
 	unlisted := e.findUnlistedFilesNearby(e.globals.Choice)
 	if a == nil || len(others)+len(unlisted) == 0 {
 		return
@@ -234,12 +235,12 @@ func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted
 	for _, found := range others {
 		other := otherGoal{Sentence: found.Excluded}
 		if found.Err != nil {
-			other.Sentence = hold.AsRefusal(found.Err).Sentence
+			other.Sentence = failure.AsRefusal(found.Err).Sentence
 		}
 		if found.Original != "" {
 			other.Sentence += "; the Goal belongs to " + e.shortenPath(found.Original)
 		}
-		if found.Original != "" && wording.Moves(e.typed.Name()) {
+		if found.Original != "" && render.Moves(e.typed.Name()) {
 			other.Sentence += ". " + adviseRehearsalOnCopy(found.ID)
 		}
 		// In the typed folder, its file could displace that of a Goal with the same id.
@@ -269,7 +270,7 @@ func (e *env) nameOtherGoals(a *answer.Answer, others []discovery.Found, omitted
 	}
 	for _, file := range unlisted {
 		other := otherGoal{Sentence: e.describeWithAdvice(file)}
-		table.Add(view.Sentence(other.Sentence))
+		table.Add(render.Sentence(other.Sentence))
 		facts = append(facts, other)
 	}
 	if followsPreview := e.asSubcommand != nil && e.typed.Has("execute"); !followsPreview {

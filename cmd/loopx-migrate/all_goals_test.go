@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
@@ -110,7 +110,7 @@ func TestEverySpellingOfAStoreIsTaken(t *testing.T) {
 	program := describeProgram(newEnv("loopx-migrate", nil, nil).app())
 	for typed, want := range map[string]string{"sqlite": "sqlite", "SQLite:": "sqlite", "file:": "file", "postgres": "postgresql", "postgresql:": "postgresql"} {
 		for _, command := range []string{"soak start --store ", "canary --store "} {
-			if line, err := cmdline.Read(program, strings.Fields(command+typed), nil); err != nil || !line.HasValue("store", want) {
+			if line, err := argparse.Read(program, strings.Fields(command+typed), nil); err != nil || !line.HasValue("store", want) {
 				t.Errorf("%s%s: %q, %v", command, typed, line.Words, err)
 			}
 		}

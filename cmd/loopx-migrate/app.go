@@ -11,15 +11,15 @@ import (
 	"github.com/urfave/cli/v2"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
-	"github.com/loopx-project/loopx-migrate/internal/verify/checksum"
-	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/internal/status/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/store/checksum"
+	"github.com/loopx-project/loopx-migrate/internal/store/login"
 )
 
 // app defines all commands and flags. The app expects arguments in the order in which package cmdline
@@ -163,7 +163,7 @@ func (e *env) newAction(run action) cli.ActionFunc {
 			return err
 		}
 		log, began := slog.New(slog.NewTextHandler(e.stderr, &slog.HandlerOptions{Level: g.logLevel})), e.now()
-		e.stores = store.Logged(e.stores, log)
+		e.stores = stores.Logged(e.stores, log)
 		e.prepareLogins(c, g)
 		ctx = login.WithGiven(ctx, e.listGivenURLs(c, g))
 		if g.principalName, err = e.resolvePrincipal(ctx, g); err != nil {
@@ -183,7 +183,7 @@ func (e *env) newAction(run action) cli.ActionFunc {
 
 // dispatchByFlags runs a command for all Goals (--all), as a dialog (--confirm or --yes), or directly by calling
 // plain.
-func (e *env) dispatchByFlags(ctx context.Context, c *cli.Context, g globals, plain action) (*answer.Answer, error) {
+func (e *env) dispatchByFlags(ctx context.Context, c *cli.Context, g globals, plain action) (*output.Answer, error) {
 	var ownDialog action
 	if e.declared.ChooseDialog != nil {
 		ownDialog = e.declared.ChooseDialog(c)
@@ -197,7 +197,7 @@ func (e *env) dispatchByFlags(ctx context.Context, c *cli.Context, g globals, pl
 		return e.runWithConfirmation(ctx, c, g)
 	}
 	a, err := plain(ctx, c, g)
-	if several, is := errors.AsType[*goals.Several](err); is {
+	if several, is := errors.AsType[*locate.Several](err); is {
 		return e.refuseAmbiguousGoal(ctx, g, several)
 	}
 	if a != nil {
@@ -207,8 +207,8 @@ func (e *env) dispatchByFlags(ctx context.Context, c *cli.Context, g globals, pl
 }
 
 // newReadOnlyAction is newAction for a command that only reads the selected Goal.
-func (e *env) newReadOnlyAction(run func(context.Context, *cutover.Flow) (*answer.Answer, error)) cli.ActionFunc {
-	return e.newAction(func(ctx context.Context, _ *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) newReadOnlyAction(run func(context.Context, *cutover.Flow) (*output.Answer, error)) cli.ActionFunc {
+	return e.newAction(func(ctx context.Context, _ *cli.Context, g globals) (*output.Answer, error) {
 		flow, err := e.openFlow(g)
 		if err != nil {
 			return nil, err
@@ -262,5 +262,5 @@ func globalFlags() []cli.Flag {
 
 // usageError returns the error for an invalid command line.
 func usageError(reason, format string, args ...any) error {
-	return hold.Refuse(hold.KindUsage, reason, format, args...)
+	return failure.Refuse(failure.KindUsage, reason, format, args...)
 }

@@ -3,12 +3,13 @@ package main
 import (
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // leadWith makes a sentence the answer's own, and the first line of its screen.
-func leadWith(a *answer.Answer, sentence string) {
+func leadWith(a *output.Answer, sentence string) {
 	a.Sentence = sentence
 	a.Headline = sentence
 }
@@ -26,20 +27,20 @@ var technicalFacts = []string{
 }
 
 // abridge shortens the result of a command that is no stage of a move, unless --details was given.
-func (e *env) abridge(a *answer.Answer) {
+func (e *env) abridge(a *output.Answer) {
 	if a != nil && e.outcome.Result.Plan == nil && !e.details {
 		omitRows(a, technicalFacts...)
 	}
 }
 
 // omitRows removes the rows with these names from the first table of an answer, and the table if nothing is left.
-func omitRows(a *answer.Answer, names ...string) {
+func omitRows(a *output.Answer, names ...string) {
 	if len(a.Tables) == 0 {
 		return
 	}
 	t := &a.Tables[0]
 	for _, name := range names {
-		t.Rows = slices.DeleteFunc(t.Rows, func(row screen.Row) bool { return row.Cells[0] == screen.Label(name) })
+		t.Rows = slices.DeleteFunc(t.Rows, func(row screen.Row) bool { return row.Cells[0] == human.Label(name) })
 	}
 	if len(t.Rows) == 0 && t.Title == "" {
 		a.Tables = a.Tables[1:]

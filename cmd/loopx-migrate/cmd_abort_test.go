@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/system/trial"
+	"github.com/loopx-project/loopx-migrate/internal/system/fscheck"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
@@ -13,7 +13,7 @@ func TestAbortNeedsNoRoomToTestTheFileSystem_Slow(t *testing.T) {
 	t.Parallel()
 	user := e2e.NewManyGoals(t, 1)
 	user.RunCLI(e2e.FreezeMarkdownGoal, "--yes").OK(t)
-	fullDisk := user.With(trial.Variable+"=1", "LM_FAULT_MATCH=/trial", "LM_FAULT=error:1:ENOSPC")
+	fullDisk := user.With(fscheck.Variable+"=1", "LM_FAULT_MATCH=/trial", "LM_FAULT=error:1:ENOSPC")
 
 	e2e.StartWithFaults(fullDisk, "import", "--yes").Wait().Want(t, 7, "no_space")
 	e2e.StartWithFaults(fullDisk, "abort", "--yes").Wait().OK(t)

@@ -6,14 +6,15 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/records/fact"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/format/fact"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/sharedgoal"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
 )
 
 func (e *env) adoptCommand() *command {
@@ -38,7 +39,7 @@ func (e *env) adoptCommand() *command {
 	}
 }
 
-func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r request.Request) (*output.Answer, error) {
 	if to := c.String("to"); to != "" {
 		goal, err := e.openGoal(g)
 		if err != nil {
@@ -72,7 +73,7 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 	}
 	result, err := goal.Run(ctx, r)
 	var host sharedgoal.Report
-	if r.To.Tenant != "" && (err == nil || len(hold.AsRefusal(err).Holds) > 0) {
+	if r.To.Tenant != "" && (err == nil || len(failure.AsRefusal(err).Holds) > 0) {
 		joined := goal.Flow.Goal()
 		joined.Server = r.To.Server
 		host = sharedgoal.CheckTenant(ctx, joined, r.To.Tenant)
@@ -94,7 +95,7 @@ func (e *env) adopt(ctx context.Context, c *cli.Context, g globals, r cutover.Re
 	if err == nil && r.To.Kind == "" && !r.Detach {
 		e.followAdoptedDatabase(ctx, g, a, []*cutover.Flow{goal.Flow})
 	}
-	if a.Status == answer.Done && !fact.HasClosedServerCopy(result.Facts) {
+	if a.Status == output.Done && !fact.HasClosedServerCopy(result.Facts) {
 		id, from := goal.Flow.Place.GoalID(), "from its current state"
 		if store := result.Authority().Called(); store != "" {
 			from = "in " + store

@@ -6,21 +6,23 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/beside"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
+	"github.com/loopx-project/loopx-migrate/internal/engine/adopt"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/format/registry"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/hook"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/servertarget"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/internal/status/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/status/servertarget"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
-	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // openFlows opens each Goal once. It skips those that cannot be opened, have left, or belong to another location.
@@ -40,14 +42,14 @@ func (e *env) openFlows(g globals, all []discovery.Found) (flows []*cutover.Flow
 
 // findGoalsOfHost returns the Goals of the default location and of g's. The hook also works on a host without any.
 func (e *env) findGoalsOfHost(g globals) (all []discovery.Found) {
-	choices := []goals.Choice{g.Choice}
-	if g.Choice != (goals.Choice{}) { // the hook also serves the Goals that the flags leave out
-		choices = append(choices, goals.Choice{})
+	choices := []locate.Choice{g.Choice}
+	if g.Choice != (locate.Choice{}) { // the hook also serves the Goals that the flags leave out
+		choices = append(choices, locate.Choice{})
 	}
 	for _, choice := range choices {
 		selected, others, err := e.selectGoals(choice)
 		all = slices.Concat(all, selected, others)
-		if err != nil && choice == (goals.Choice{}) {
+		if err != nil && choice == (locate.Choice{}) {
 			all = append(all, e.findGoalsWithoutDefaultRoot()...)
 		}
 	}
@@ -84,14 +86,14 @@ func (e *env) findGoalsWithoutDefaultRoot() (all []discovery.Found) {
 		filepath.Join(around.Home, ".codex", "loopx", registry.Global),
 	} {
 		if pathname.Exists(path) {
-			selected, _, _ := e.selectGoals(goals.Choice{Registry: path}) // LoopX finds no Goal in an unreadable one
+			selected, _, _ := e.selectGoals(locate.Choice{Registry: path}) // LoopX finds no Goal in an unreadable one
 			all = append(all, selected...)
 		}
 	}
 	return all
 }
 
-func listGoals(flows []*cutover.Flow) (all []*side.Goal) {
+func listGoals(flows []*cutover.Flow) (all []*storeops.Goal) {
 	for _, flow := range flows {
 		all = append(all, flow.Goal())
 	}
@@ -99,7 +101,7 @@ func listGoals(flows []*cutover.Flow) (all []*side.Goal) {
 }
 
 func planAddressChange(ctx context.Context, flows []*cutover.Flow, url string) (servertarget.AddressChange, error) {
-	return servertarget.PlanAddressChange(ctx, listGoals(flows), plain.CurrentUser(), url)
+	return servertarget.PlanAddressChange(ctx, listGoals(flows), hook.CurrentUser(), url)
 }
 
 // keepHookForOtherGoals also considers the Goals that the command's flags leave out.
@@ -108,11 +110,11 @@ func (e *env) keepHookForOtherGoals(g globals, change servertarget.AddressChange
 		return change
 	}
 	var all []discovery.Found
-	for _, choice := range []goals.Choice{{Registry: g.Registry, RuntimeRoot: g.RuntimeRoot}, {}} {
+	for _, choice := range []locate.Choice{{Registry: g.Registry, RuntimeRoot: g.RuntimeRoot}, {}} {
 		selected, others, _ := e.selectGoals(choice) // the hook serves no Goal that cannot be found
 		all = slices.Concat(all, selected, others)
 	}
-	return change.KeepHookForOthers(listGoals(e.openFlows(g, all)), plain.CurrentUser())
+	return change.KeepHookForOthers(listGoals(e.openFlows(g, all)), hook.CurrentUser())
 }
 
 // dropAnsweringAddresses keeps only the changes without which a Goal's commands fail.
@@ -137,14 +139,14 @@ func selectChangedFlows(flows []*cutover.Flow, change servertarget.AddressChange
 // selectFlowsWithMoreToAdopt returns the Goals for which a new address is not enough.
 func selectFlowsWithMoreToAdopt(ctx context.Context, flows []*cutover.Flow) []*cutover.Flow {
 	return slices.DeleteFunc(slices.Clone(flows), func(flow *cutover.Flow) bool {
-		preview, _ := beside.Adopt(ctx, flow, cutover.Request{Command: cutover.CommandAdopt, OperationID: "preview"})
+		preview, _ := adopt.Run(ctx, flow, request.Request{Command: request.CommandAdopt, OperationID: "preview"})
 		return preview.Plan == nil
 	})
 }
 
 func checkAddressChange(ctx context.Context, flows []*cutover.Flow, change servertarget.AddressChange, url string) error {
 	for _, flow := range selectChangedFlows(flows, change) {
-		if err := flow.Permitted(ctx, cutover.Request{}); err != nil {
+		if err := flow.Permitted(ctx, request.Request{}); err != nil {
 			return err
 		}
 	}
@@ -153,7 +155,7 @@ func checkAddressChange(ctx context.Context, flows []*cutover.Flow, change serve
 
 // adoptNewAddress previews or records the configured URL as the new address of the Goals' database. It returns nil, nil
 // if there is none to record, or if one of those Goals has more to adopt than an address.
-func (e *env) adoptNewAddress(ctx context.Context, g globals, r cutover.Request, flows []*cutover.Flow) (*answer.Answer, error) {
+func (e *env) adoptNewAddress(ctx context.Context, g globals, r request.Request, flows []*cutover.Flow) (*output.Answer, error) {
 	asksForMore := r.To.Kind != "" || r.Detach || r.TakeLead || len(r.Accept) > 0
 	if g.postgres == "" || asksForMore {
 		return nil, nil
@@ -173,7 +175,7 @@ func (e *env) adoptNewAddress(ctx context.Context, g globals, r cutover.Request,
 		return nil, err
 	}
 	digest := "sha256:" + change.Digest().String()
-	a := &answer.Answer{Command: r.Command, Status: answer.Preview, Sentence: "This was a preview. Nothing was changed."}
+	a := &output.Answer{Command: r.Command, Status: output.Preview, Sentence: "This was a preview. Nothing was changed."}
 	a.Fact("operation_id", r.OperationID, "plan_digest", digest, "new_address_of", listGoalIDs(change))
 	defer e.showNotes(a, "", noteKeptHook(change, g.postgres))
 	switch {
@@ -184,15 +186,15 @@ func (e *env) adoptNewAddress(ctx context.Context, g globals, r cutover.Request,
 		a.Next = withExecutionFlags(e.retry().Without("operation-id"), r, digest)
 		return a, nil
 	case r.PlanDigest != digest:
-		return nil, hold.Refuse(hold.KindConflict, "plan_changed", "the Goals have changed since the preview")
+		return nil, failure.Refuse(failure.KindConflict, "plan_changed", "the Goals have changed since the preview")
 	}
-	if err := change.Apply(ctx, plain.CurrentUser(), g.lockTimeout); err != nil {
-		return &answer.Answer{Effect: "The new address may be recorded for some Goals."}, err
+	if err := change.Apply(ctx, hook.CurrentUser(), g.lockTimeout); err != nil {
+		return &output.Answer{Effect: "The new address may be recorded for some Goals."}, err
 	}
-	a.Status = answer.Done
+	a.Status = output.Done
 	a.Sentence = "The new address is recorded. Also change it wherever you give a URL yourself: in LOOPX_MIGRATE_POSTGRES, " +
 		"the configuration file and a gateway's --postgres."
-	if plain.CurrentUser().Consented() { // a line of ~/.pgpass names the address
+	if hook.CurrentUser().Consented() { // a line of ~/.pgpass names the address
 		url := change.Hook
 		if len(change.Goals) > 0 {
 			url = change.Goals[0].To
@@ -204,13 +206,13 @@ func (e *env) adoptNewAddress(ctx context.Context, g globals, r cutover.Request,
 
 // followAdoptedDatabase completes an adoption at a new address, whose answer is a. If the database has left the old
 // one, the other Goals of flows and the hook get the new address too.
-func (e *env) followAdoptedDatabase(ctx context.Context, g globals, a *answer.Answer, flows []*cutover.Flow) {
-	hook := plain.CurrentUser()
+func (e *env) followAdoptedDatabase(ctx context.Context, g globals, a *output.Answer, flows []*cutover.Flow) {
+	hook := hook.CurrentUser()
 	isHookElsewhere := hook.Server("") != "" && !pgurl.SameProject(hook.Server(""), pgurl.Effective(g.postgres))
 	if g.postgres == "" || !isHookElsewhere {
 		return
 	}
-	if a.Status != answer.Done {
+	if a.Status != output.Done {
 		const text = "it gets this address too, if the database has left the old one with all of the hook's Goals"
 		e.showNotes(a, "", []cutover.Note{{Label: "Hook", Text: text}})
 		return
@@ -228,9 +230,9 @@ func (e *env) followAdoptedDatabase(ctx context.Context, g globals, a *answer.An
 	notes := noteKeptHook(change, g.postgres)
 	switch {
 	case err != nil:
-		text := "the address is not recorded everywhere: " + hold.AsRefusal(err).Sentence + ". To finish, " +
+		text := "the address is not recorded everywhere: " + failure.AsRefusal(err).Sentence + ". To finish, " +
 			reconcile.AdviseRecordingAddress(pgurl.Conceal(g.postgres))
-		notes = []cutover.Note{{Label: screen.WarningLabel, Text: text}}
+		notes = []cutover.Note{{Label: human.WarningLabel, Text: text}}
 	case change.Hook != "":
 		notes = e.servers().TryHookLogin(ctx, change.Hook).Notes()
 		notes = append(notes, cutover.Note{Label: "Hook", Text: "now at " + change.Hook})
@@ -247,7 +249,7 @@ func noteKeptHook(change servertarget.AddressChange, url string) []cutover.Note 
 	text := "the hook keeps the old address for " + strings.Join(change.KeepHook, ", ") +
 		", and all agents connect there. If the whole database has moved, " +
 		reconcile.AdviseRecordingAddress(pgurl.Conceal(url))
-	return []cutover.Note{{Label: screen.WarningLabel, Text: text}}
+	return []cutover.Note{{Label: human.WarningLabel, Text: text}}
 }
 
 func listGoalIDs(change servertarget.AddressChange) []string {
@@ -266,7 +268,7 @@ func addAddressRows(table *screen.Table, change servertarget.AddressChange) {
 		table.Add("Address", "the hook: "+change.Hook)
 	}
 	if slices.ContainsFunc(change.Goals, servertarget.GoalAddress.LeavesAnsweringAddress) {
-		table.Add(screen.WarningLabel,
+		table.Add(human.WarningLabel,
 			"the old address still answers. Agents and backups will depend on the new one, so it must not be temporary")
 	}
 }

@@ -6,21 +6,22 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/beside"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
-	"github.com/loopx-project/loopx-migrate/internal/cli/request"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/engine/adopt"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/status/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) adoptAll(ctx context.Context, g globals, r request.Request) (*output.Answer, error) {
 	selected, others, err := e.selectGoals(g.Choice)
 	if err != nil {
 		_, unopened := e.openGoalSet(g) // it has the reason code that this command has always reported
@@ -39,10 +40,10 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 	serverFlags := []string{"postgres", "tenant"} // they were given for this project's Goals
 	all, err := e.adoptGoals(ctx, g, r, selected...)
 	if hasNothingToAdopt(err) {
-		a := &answer.Answer{Command: r.Command}
+		a := &output.Answer{Command: r.Command}
 		e.nameOtherGoals(a, others, serverFlags...)
 		if len(leftOut) > 0 {
-			err = hold.Refuse(hold.KindRefused, "nothing_to_adopt", "no Goal of this project has anything to adopt").
+			err = failure.Refuse(failure.KindRefused, "nothing_to_adopt", "no Goal of this project has anything to adopt").
 				WithRemedy(reason.NothingToDo)
 		}
 		a.Refuse(err)
@@ -52,7 +53,7 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 	if all == nil {
 		return nil, err
 	}
-	a := &answer.Answer{Command: r.Command, Status: answer.Preview, Sentence: "This was a preview. Nothing was changed."}
+	a := &output.Answer{Command: r.Command, Status: output.Preview, Sentence: "This was a preview. Nothing was changed."}
 	a.Fact("operation_id", r.OperationID, "plan_digest", all.Digest)
 	isDone := err == nil && all.Next == nil
 	if !isDone { // otherwise the preview has shown them
@@ -60,16 +61,16 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 	}
 	e.nameOtherGoals(a, others, serverFlags...)
 	if err != nil && all.Adopted > 0 {
-		a.Effect = screen.Count(all.Adopted, "Goal") + " had been adopted before."
+		a.Effect = human.Count(all.Adopted, "Goal") + " had been adopted before."
 	}
 	if all.Next != nil {
 		a.Next = request.Spell(*all.Next).With(cmdline.On("all")).Argv()
 		if err != nil && slices.ContainsFunc(all.Next.Accept, func(h manifest.Accepted) bool { return h.Hold == reason.ServerLost }) {
-			a.SetNext(answer.NextStep{Argv: a.Next, Need: reason.ConfirmServerGone})
+			a.SetNext(output.NextStep{Argv: a.Next, Need: reason.ConfirmServerGone})
 		}
 	}
 	if isDone {
-		a.Status, a.Sentence, a.Next = answer.Done, "Adopted "+screen.Count(all.Adopted, "Goal")+".", []string{"goals"}
+		a.Status, a.Sentence, a.Next = output.Done, "Adopted "+human.Count(all.Adopted, "Goal")+".", []string{"goals"}
 	}
 	if err == nil {
 		e.followAdoptedDatabase(ctx, g, a, flows)
@@ -77,7 +78,7 @@ func (e *env) adoptAll(ctx context.Context, g globals, r cutover.Request) (*answ
 	return a, err
 }
 
-func showAdoptions(a *answer.Answer, all *beside.Adoptions) {
+func showAdoptions(a *output.Answer, all *adopt.Adoptions) {
 	holds := screen.Table{Title: "Holds", Head: []string{"goal", "hold", "accepted", "found"}}
 	for _, h := range all.Holds {
 		holds.Mark(!h.Accepted, h.Goal, h.Code+":"+h.Record, fmt.Sprint(h.Accepted), h.Detail)
@@ -88,22 +89,22 @@ func showAdoptions(a *answer.Answer, all *beside.Adoptions) {
 	a.Show(adoptionPlansTable(all.Plans))
 }
 
-func (e *env) adoptGoals(ctx context.Context, g globals, r cutover.Request, selected ...discovery.Found) (*beside.Adoptions, error) {
+func (e *env) adoptGoals(ctx context.Context, g globals, r request.Request, selected ...discovery.Found) (*adopt.Adoptions, error) {
 	var ids []string
-	sets := map[string]*goals.Set{}
+	sets := map[string]*locate.Set{}
 	for _, found := range selected {
 		ids, sets[found.ID] = append(ids, found.ID), found.Set
 	}
-	return beside.AdoptAll(ctx, ids, func(id string) (*cutover.Flow, error) { return e.flowOpener(g, sets[id])(id) }, r)
+	return adopt.RunAll(ctx, ids, func(id string) (*cutover.Flow, error) { return e.flowOpener(g, sets[id])(id) }, r)
 }
 
 func hasNothingToAdopt(err error) bool {
-	return err != nil && hold.AsRefusal(err).Reason == "nothing_to_adopt"
+	return err != nil && failure.AsRefusal(err).Reason == "nothing_to_adopt"
 }
 
 // limitAdoptionsOfOtherProjects leaves out each Goal of another project that needs a decision of its own. All Goals
 // share one plan, so it would stop those of the enclosing project, or be decided with them.
-func (e *env) limitAdoptionsOfOtherProjects(ctx context.Context, g globals, r cutover.Request, selected []discovery.Found) (included, leftOut []discovery.Found) {
+func (e *env) limitAdoptionsOfOtherProjects(ctx context.Context, g globals, r request.Request, selected []discovery.Found) (included, leftOut []discovery.Found) {
 	own := slices.DeleteFunc(slices.Clone(selected), func(found discovery.Found) bool { return found.InOtherProject })
 	if len(own) == len(selected) {
 		return selected, nil
@@ -122,11 +123,11 @@ func (e *env) limitAdoptionsOfOtherProjects(ctx context.Context, g globals, r cu
 		case hasNothingToAdopt(err):
 			continue
 		case preview == nil:
-			found.Excluded = "it is in another project, and its preview failed: " + hold.AsRefusal(err).Sentence
+			found.Excluded = "it is in another project, and its preview failed: " + failure.AsRefusal(err).Sentence
 		case openErr != nil || reconcile.MayCloseServer(ctx, flow.Goal()):
 			found.Excluded = "it is in another project, and adopt would close a server that was given up"
 		case err != nil && projectHasWork:
-			found.Excluded = "it is in another project, and its hold " + hold.AsRefusal(err).Reason + " was not accepted"
+			found.Excluded = "it is in another project, and its hold " + failure.AsRefusal(err).Reason + " was not accepted"
 		default:
 			included = append(included, found)
 			continue

@@ -10,15 +10,15 @@ import (
 	"github.com/urfave/cli/v2"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/canary"
-	"github.com/loopx-project/loopx-migrate/canary/arms"
-	"github.com/loopx-project/loopx-migrate/demo"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/selftest/canary"
+	"github.com/loopx-project/loopx-migrate/internal/selftest/canary/arms"
+	"github.com/loopx-project/loopx-migrate/internal/selftest/tour"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 func (e *env) canaryCommand() *command {
@@ -38,12 +38,12 @@ func (e *env) canaryCommand() *command {
 	}
 }
 
-func (e *env) canary(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) canary(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	if c.Int("todos") < 2 || c.Int("todos") > 64 {
 		return nil, usageError("flag_value", "--todos must be from 2 to 64")
 	}
 	prepare := e.canarySetups(c.String("store"), g)
-	a := &answer.Answer{Status: answer.Done}
+	a := &output.Answer{Status: output.Done}
 	if !namesCanaryGoal(g) {
 		a.Headline = e.describeDisposableGoal(g)
 	}
@@ -57,9 +57,9 @@ func (e *env) canary(ctx context.Context, c *cli.Context, g globals) (*answer.An
 			return a, err
 		}
 		reports[string(arm.Kind)] = report
-		a.Show(view.Canary(arm.Kind, report))
+		a.Show(render.Canary(arm.Kind, report))
 		if report.Verdict != canary.Proved {
-			err = hold.Refuse(hold.KindDiffers, "canary_"+report.Verdict,
+			err = failure.Refuse(failure.KindDiffers, "canary_"+report.Verdict,
 				"the agents' ledger and the %s store's history do not show that the goal works", arm.Kind)
 		}
 		a.Fact("arms", reports)
@@ -76,7 +76,7 @@ func (e *env) describeDisposableGoal(g globals) string {
 	here, err := migrate.Open(e.optionsWithLocation(g))
 	if err == nil && canary.CheckMark(here.Flow.Place.Root(), here.Found.GoalID) == nil {
 		id := here.Found.GoalID
-		advice = "to test " + id + " itself, add " + screen.Shell([]string{"--goal-id", id})
+		advice = "to test " + id + " itself, add " + cmdline.Shell([]string{"--goal-id", id})
 	}
 	return "The Goal is a temporary one, and none of yours; " + advice + "."
 }
@@ -110,7 +110,7 @@ func (e *env) canarySetups(stores string, g globals) []canarySetup {
 	var begins []canarySetup
 	for _, kind := range kinds {
 		begins = append(begins, func(ctx context.Context) (arms.Arm, error) {
-			return arms.Disposable(ctx, kind, func(dir string) (*demo.Story, error) { return e.newDemoStory(disposableGoalGlobals(dir, "canary", g)) })
+			return arms.Disposable(ctx, kind, func(dir string) (*tour.Story, error) { return e.newDemoStory(disposableGoalGlobals(dir, "canary", g)) })
 		})
 	}
 	return begins
@@ -142,7 +142,7 @@ func (e *env) runCanaryOnStore(ctx context.Context, begin canarySetup, todos int
 	}
 	report, err = arm.Fly(ctx, "canary-"+strings.TrimPrefix(operation, "op-"), todos)
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		err = hold.Refuse(hold.KindUnreachable, "timeout", "the agents did not finish within the canary's own time limit").
+		err = failure.Refuse(failure.KindUnreachable, "timeout", "the agents did not finish within the canary's own time limit").
 			WithRemedy("wait until the machine is less busy")
 	}
 	if keep && err == nil {
@@ -161,7 +161,7 @@ func (e *env) canaryAgentCommand() *command {
 }
 
 // canaryAgent runs one agent of the canary in this process. Its instructions come on standard input.
-func (e *env) canaryAgent(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
+func (e *env) canaryAgent(ctx context.Context, c *cli.Context, _ globals) (*output.Answer, error) {
 	var errand arms.Errand
 	if err := json.NewDecoder(c.App.Reader).Decode(&errand); err != nil {
 		return nil, usageError("errand_unreadable", "the agent's work is not on standard input: %s", err)
@@ -174,5 +174,5 @@ func (e *env) canaryAgent(ctx context.Context, c *cli.Context, _ globals) (*answ
 	if err != nil {
 		return nil, err
 	}
-	return &answer.Answer{Status: answer.Done}, nil
+	return &output.Answer{Status: output.Done}, nil
 }

@@ -8,17 +8,20 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
-	"github.com/loopx-project/loopx-migrate/internal/verify/commitdiff"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/format/commitdiff"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/manifest"
+	"github.com/loopx-project/loopx-migrate/parity"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/view"
 )
 
 func (e *env) compareCommand() *command {
@@ -51,7 +54,7 @@ func (e *env) compareCommand() *command {
 	}
 }
 
-func (e *env) compare(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) compare(ctx context.Context, c *cli.Context, g globals, r request.Request) (*output.Answer, error) {
 	left, right := c.String("left"), c.String("right")
 	hasCoverageGate := r.Parity.MinimumOperations > 0 || len(r.Parity.RequireEventKinds) > 0
 	switch {
@@ -71,7 +74,7 @@ func (e *env) compare(ctx context.Context, c *cli.Context, g globals, r cutover.
 
 // compareStores compares two stores given by URL. It uses the store drivers or, with --witness, independent
 // readers.
-func (e *env) compareStores(ctx context.Context, c *cli.Context, g globals, options cutover.ParityOptions) (*answer.Answer, error) {
+func (e *env) compareStores(ctx context.Context, c *cli.Context, g globals, options parity.Options) (*output.Answer, error) {
 	g, err := e.selectGoalOfStores(ctx, g, c.String("left"), c.String("right"))
 	if err != nil {
 		return nil, err
@@ -91,16 +94,16 @@ func (e *env) compareStores(ctx context.Context, c *cli.Context, g globals, opti
 		return e.compareWithIndependentReaders(ctx, left, right)
 	}
 	a, err := e.compareWithoutMigration(ctx, options, left, right)
-	return a, e.nameFailedStore(g, err, map[string]side.Ref{"left": left, "right": right})
+	return a, e.nameFailedStore(g, err, map[string]driver.Ref{"left": left, "right": right})
 }
 
 // nameFailedStore says which of two stores could not be read, since both may be of one kind.
-func (e *env) nameFailedStore(g globals, err error, stores map[string]side.Ref) error {
+func (e *env) nameFailedStore(g globals, err error, stores map[string]driver.Ref) error {
 	failed, is := errors.AsType[*commitdiff.ArmError](err)
 	if !is || errors.Is(err, context.Canceled) {
 		return err
 	}
-	refusal := *hold.AsRefusal(err)
+	refusal := *failure.AsRefusal(err)
 	refusal.Err = err
 	defect, ofStore := errors.AsType[*authority.Error](failed)
 	if !ofStore || !diagnosis.IsDamaged(failed) {
@@ -118,7 +121,7 @@ func (e *env) nameFailedStore(g globals, err error, stores map[string]side.Ref) 
 }
 
 // isLooseCopy reports whether a store is a file other than the Goal's own, so that adopt would not repair it.
-func (e *env) isLooseCopy(g globals, ref side.Ref) bool {
+func (e *env) isLooseCopy(g globals, ref driver.Ref) bool {
 	file, err := os.Stat(ref.Path)
 	if err != nil {
 		return false
@@ -131,28 +134,28 @@ func (e *env) isLooseCopy(g globals, ref side.Ref) bool {
 	return err != nil || !os.SameFile(file, ownFile)
 }
 
-func (e *env) compareWithoutMigration(ctx context.Context, options cutover.ParityOptions, left, right side.Ref) (*answer.Answer, error) {
+func (e *env) compareWithoutMigration(ctx context.Context, options parity.Options, left, right driver.Ref) (*output.Answer, error) {
 	flow := e.flowWithoutMigration()
 	report, err := flow.CompareAlone(ctx, options, left, right)
 	if err != nil {
 		return nil, err
 	}
-	a := e.resultAnswer(cutover.Request{}, cutover.Result{Status: answer.Done, Report: &report})
+	a := e.resultAnswer(request.Request{}, cutover.Result{Status: output.Done, Report: &report})
 	a.Sentence = "Nothing was changed or recorded."
-	return a, side.CheckParityPassed(&report)
+	return a, storeops.CheckParityPassed(&report)
 }
 
 // compareUnlessRetired runs compare, and explains its failure if one of the two stores is no longer in use.
-func (e *env) compareUnlessRetired(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) compareUnlessRetired(ctx context.Context, c *cli.Context, g globals, r request.Request) (*output.Answer, error) {
 	a, err := e.compare(ctx, c, g, r)
 	if err == nil || (!errors.Is(err, errQuarantinedOnServer) && !e.comparesRetiredStore(err)) {
 		return a, err
 	}
 	if a == nil {
-		a = &answer.Answer{}
+		a = &output.Answer{}
 	}
-	a.SetNext(answer.NextStep{Argv: []string{"manifest", "verify"}})
-	return a, hold.Refuse(hold.KindRefused, "wrong_phase",
+	a.SetNext(output.NextStep{Argv: []string{"manifest", "verify"}})
+	return a, failure.Refuse(failure.KindRefused, "wrong_phase",
 		"its last move is over, and only one of the two stores is still in use")
 }
 
@@ -160,7 +163,7 @@ var errQuarantinedOnServer = errors.New("a rollback has quarantined the Goal in 
 
 // isQuarantinedOnServer reports whether ref is the database and tenant from which a rollback has moved the Goal's
 // rows. Unlike a file that was moved away, such a store still opens, and would be compared as an empty one.
-func (e *env) isQuarantinedOnServer(ctx context.Context, ref side.Ref) bool {
+func (e *env) isQuarantinedOnServer(ctx context.Context, ref driver.Ref) bool {
 	if e.goal == nil || ref.Kind != authority.KindPostgreSQL {
 		return false
 	}
@@ -173,7 +176,7 @@ func (e *env) isQuarantinedOnServer(ctx context.Context, ref side.Ref) bool {
 		return false
 	}
 	ref.Identity = target.Identity // another database then fails with another error
-	_, err = side.Query(ctx, e.stores, ref, side.History.Load)
+	_, err = storeops.Query(ctx, e.stores, ref, authority.History.Load)
 	return errors.Is(err, authority.ErrMissing)
 }
 
@@ -201,28 +204,28 @@ func (e *env) comparesRetiredStore(err error) bool {
 		return (retired == authority.KindFile && missing.Path == flow.Place.Journal()) ||
 			(retired == authority.KindSQLite && missing.Path == flow.Place.Database())
 	}
-	return hold.AsRefusal(err).Reason == "wrong_phase"
+	return failure.AsRefusal(err).Reason == "wrong_phase"
 }
 
 // independentReaders returns the readers of --witness, which share no code with the store drivers or the
 // import.
 func (e *env) independentReaders() rehearsal.Readers {
-	return rehearsal.Readers{Stores: e.stores, History: store.Opener{}.Witness}
+	return rehearsal.Readers{Stores: e.stores, History: stores.Opener{}.Witness}
 }
 
 // compareWithIndependentReaders compares two stores with the independent readers. It also checks that the readers detect
 // differences planted in copies of both stores.
-func (e *env) compareWithIndependentReaders(ctx context.Context, left, right side.Ref) (*answer.Answer, error) {
+func (e *env) compareWithIndependentReaders(ctx context.Context, left, right driver.Ref) (*output.Answer, error) {
 	report, err := e.independentReaders().Compare(ctx, left, right)
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{
-		Status:   answer.Done,
+	a := &output.Answer{
+		Status:   output.Done,
 		Sentence: "Independent readers found no difference between the two stores. Nothing was changed or recorded.",
 	}
 	a.Fact("witness", report)
-	a.Show(view.Witness(report.Verdicts, report.Planted, report.NotChecked)...)
+	a.Show(render.Witness(report.Verdicts, report.Planted, report.NotChecked)...)
 	a.Tables[0].Title = "Comparison of " + e.globals.GoalID + " by independent readers"
 	return a, report.Refusal()
 }

@@ -7,8 +7,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 )
 
 // completionArgument is the first argument with which the shell completion scripts call the program.
@@ -18,12 +18,12 @@ func (e *env) completionCommand() *command {
 	return &command{
 		Name:      "completion",
 		Usage:     "print a completion script for a shell",
-		ArgsUsage: cmdline.Shells,
+		ArgsUsage: argparse.Shells,
 		Description: "Add this to the startup file of your shell:\n  source <(loopx-migrate completion bash)     # ~/.bashrc\n" +
 			"  source <(loopx-migrate completion zsh)      # ~/.zshrc\n  loopx-migrate completion fish | source      # ~/.config/fish/config.fish",
-		Action: e.newAction(func(_ context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
-			script, err := cmdline.Script(c.Args().First())
-			a := &answer.Answer{Status: answer.Done, Raw: []byte(script)}
+		Action: e.newAction(func(_ context.Context, c *cli.Context, _ globals) (*output.Answer, error) {
+			script, err := argparse.Script(c.Args().First())
+			a := &output.Answer{Status: output.Done, Raw: []byte(script)}
 			a.Fact("script", script)
 			return a, err
 		}),
@@ -33,8 +33,8 @@ func (e *env) completionCommand() *command {
 }
 
 // printCompletions prints the possible completions of the last word. It opens no store.
-func (e *env) printCompletions(program cmdline.Command, words []string) error {
-	for _, c := range cmdline.Complete(program, words, e.goalIDSuggestions(program, words)) {
+func (e *env) printCompletions(program argparse.Command, words []string) error {
+	for _, c := range argparse.Complete(program, words, e.goalIDSuggestions(program, words)) {
 		if _, err := fmt.Fprintln(e.stdout, strings.TrimRight(c.Word+"\t"+c.Meaning, "\t")); err != nil {
 			return err
 		}

@@ -11,18 +11,19 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/canary"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/demo"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/demogoal"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/goal/demogoal"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgserver"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/selftest/canary"
+	"github.com/loopx-project/loopx-migrate/internal/selftest/tour"
+	"github.com/loopx-project/loopx-migrate/internal/status/health"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/testdata/fixtures"
 )
@@ -45,7 +46,7 @@ func (e *env) demoCommand() *command {
 	}
 }
 
-func (e *env) demo(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) demo(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	if given := e.typed.Select("runtime-root", "goal-id", "registry", "state-file", "loopx"); len(given) > 0 {
 		return nil, usageError("flag_without_effect", "demo works on a copy of its own; --%s has no effect there", given[0].Name)
 	}
@@ -60,11 +61,11 @@ func (e *env) demo(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	var server *pgserver.Cluster
 	var err error
 	if kind == authority.KindPostgreSQL {
-		if server, err = demo.Server(ctx); err != nil {
+		if server, err = tour.Server(ctx); err != nil {
 			return nil, err
 		}
 	}
-	a, t := &answer.Answer{Status: answer.Done}, &demo.Teller{To: e.stdout, Quiet: g.output == outputJSON}
+	a, t := &output.Answer{Status: output.Done}, &tour.Teller{To: e.stdout, Quiet: g.output == outputJSON}
 	began := e.now()
 	dir, err := demogoal.Temporary(open)
 	if err == nil {
@@ -86,12 +87,12 @@ func (e *env) demo(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 
 // runDemoForJSON is the demo for --output json. It migrates a journal step by step, and reports the same JSON
 // facts as earlier releases.
-func (e *env) runDemoForJSON(ctx context.Context, t *demo.Teller, dir string, server *pgserver.Cluster) error {
+func (e *env) runDemoForJSON(ctx context.Context, t *tour.Teller, dir string, server *pgserver.Cluster) error {
 	s, err := e.newDemoStory(disposableGoalGlobals(dir, "demo", e.globals))
 	if err != nil {
 		return err
 	}
-	s.Hear, s.Target, s.TargetName = t.Hear, cutover.Target{Kind: authority.KindSQLite}, "SQLite"
+	s.Hear, s.Target, s.TargetName = t.Hear, request.Target{Kind: authority.KindSQLite}, "SQLite"
 	if server != nil {
 		s.ToServer(server)
 	}
@@ -101,7 +102,7 @@ func (e *env) runDemoForJSON(ctx context.Context, t *demo.Teller, dir string, se
 // disposableGoalGlobals returns the global flags for a disposable Goal in dir, which the current user owns.
 func disposableGoalGlobals(dir, actor string, g globals) globals {
 	return globals{
-		Choice:        goals.Choice{RuntimeRoot: filepath.Join(dir, "runtime"), GoalID: demo.Goal},
+		Choice:        locate.Choice{RuntimeRoot: filepath.Join(dir, "runtime"), GoalID: tour.Goal},
 		actor:         actor,
 		progress:      "none",
 		output:        g.output,
@@ -113,16 +114,16 @@ func disposableGoalGlobals(dir, actor string, g globals) globals {
 
 // newDemoStory returns the demo's script for the Goal that g selects. Its Hear callback discards the output
 // until the caller replaces it.
-func (e *env) newDemoStory(g globals) (*demo.Story, error) {
+func (e *env) newDemoStory(g globals) (*tour.Story, error) {
 	home, err := g.Choice.Home()
 	if err != nil {
 		return nil, err
 	}
 	flow := e.disposableFlow(g, home)
-	return &demo.Story{
+	return &tour.Story{
 		Flow:      flow,
 		Operation: e.newOperationID,
-		Hear:      func(demo.Chapter) error { return nil },
+		Hear:      func(tour.Chapter) error { return nil },
 		Inspect: func(ctx context.Context) (cutover.Inspection, error) {
 			seen, err := flow.Inspect(ctx)
 			if err != nil {
@@ -130,7 +131,7 @@ func (e *env) newDemoStory(g globals) (*demo.Story, error) {
 			}
 			return seen, checkNextStepPossible(ctx, flow, &seen)
 		},
-		Status: func(ctx context.Context) (cutover.Status, error) {
+		Status: func(ctx context.Context) (health.Status, error) {
 			status, err := flow.Status(ctx)
 			if err != nil {
 				return status, err
@@ -141,21 +142,21 @@ func (e *env) newDemoStory(g globals) (*demo.Story, error) {
 }
 
 // keepDemoGoals prepares the Goals of a finished demo for the user's own experiments, and prints commands to try.
-func (e *env) keepDemoGoals(ctx context.Context, t *demo.Teller, dir string) error {
-	tour := &demoTour{env: e, teller: t, dir: dir}
-	if err := tour.openGoal(dir, demo.Goal); err != nil {
+func (e *env) keepDemoGoals(ctx context.Context, t *tour.Teller, dir string) error {
+	tourValue := &demoTour{env: e, teller: t, dir: dir}
+	if err := tourValue.openGoal(dir, tour.Goal); err != nil {
 		return err
 	}
 	// Unlike LoopX, the simulated agent has not updated the state file.
-	if err := tour.runCommand(ctx, cmdline.New("project", cmdline.On("yes")), new(bytes.Buffer)); err != nil {
+	if err := tourValue.runCommand(ctx, cmdline.New("project", cmdline.On("yes")), new(bytes.Buffer)); err != nil {
 		return err
 	}
 	// Without LoopX, only canary can commit to a Goal.
-	if err := canary.Mark(tour.story.Flow.Place.Root(), demo.Goal); err != nil {
+	if err := canary.Mark(tourValue.story.Flow.Place.Root(), tour.Goal); err != nil {
 		return err
 	}
 	return t.Say("\nThe folder stays: " + dir + "\n" +
-		"Migrate " + demo.Goal + ", let two test agents work, show their Todos in its\nstate file, and roll back:\n" +
+		"Migrate " + tour.Goal + ", let two test agents work, show their Todos in its\nstate file, and roll back:\n" +
 		e.formatDemoCommands(dir, "cutover --to sqlite --yes", "canary", "project --yes", "rollback --yes") +
 		demogoal.ID + " is still in Markdown. Rehearse and migrate it:\n" +
 		e.formatDemoCommands(filepath.Join(dir, demoMarkdownFolder),
@@ -168,7 +169,7 @@ func (e *env) formatDemoCommands(dir string, commands ...string) string {
 	var text strings.Builder
 	for _, command := range commands {
 		line := cmdline.Split(strings.Fields(command)).With(cmdline.Separate("registry", demoRegistryPath(dir)))
-		text.WriteString("  " + screen.Shell(slices.Concat(e.program, line.Argv())) + "\n")
+		text.WriteString("  " + cmdline.Shell(slices.Concat(e.program, line.Argv())) + "\n")
 	}
 	return text.String()
 }

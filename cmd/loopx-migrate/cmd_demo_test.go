@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/status/health"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
@@ -50,7 +50,7 @@ func TestKeptDemoGoalsStayHealthyThroughThePrintedCommands_Slow(t *testing.T) {
 func statusWarnings(t *testing.T, user clitest.Host, flags string) string {
 	t.Helper()
 	var status struct {
-		Facts struct{ Health cutover.Health }
+		Facts struct{ Health health.Health }
 	}
 	user.Shell("loopx-migrate status --output json"+flags).OK(t).Decode(t, &status)
 	var warnings []string

@@ -10,21 +10,24 @@ import (
 	"strings"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/demo"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/demogoal"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/demogoal"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/testwriter"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgserver"
+	"github.com/loopx-project/loopx-migrate/internal/selftest/tour"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/writer"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 const (
@@ -40,10 +43,10 @@ func demoRegistryPath(dir string) string {
 // demoTour is the demo for people. It runs the real commands, without LoopX, which may not be installed.
 type demoTour struct {
 	*env
-	teller  *demo.Teller
+	teller  *tour.Teller
 	dir     string
 	command *dialog.Command // selects the Goal
-	story   demo.Story
+	story   tour.Story
 	old     authority.Transaction // a commit from before the migration
 }
 
@@ -53,45 +56,45 @@ type demoStep struct {
 	act              func(context.Context) (string, error)
 }
 
-func (e *env) runDemoForPeople(ctx context.Context, t *demo.Teller, dir string, server *pgserver.Cluster) error {
-	tour := &demoTour{env: e, teller: t, dir: dir}
-	if err := tour.openGoal(dir, demo.Goal); err != nil {
+func (e *env) runDemoForPeople(ctx context.Context, t *tour.Teller, dir string, server *pgserver.Cluster) error {
+	tourValue := &demoTour{env: e, teller: t, dir: dir}
+	if err := tourValue.openGoal(dir, tour.Goal); err != nil {
 		return err
 	}
-	if err := demogoal.LabelPriorities(ctx, e.stores, tour.story.Flow.Goal().Ref(authority.KindFile, side.AccessWrite)); err != nil {
+	if err := demogoal.LabelPriorities(ctx, e.stores, tourValue.story.Flow.Goal().Ref(authority.KindFile, driver.AccessWrite)); err != nil {
 		return err
 	}
 	freeze, promote := "freeze --to sqlite", "promote --yes"
 	if server != nil {
-		tour.story.ToServer(server)
-		tour.command.Line = tour.command.Line.WithGlobal("postgres", tour.story.Flow.Server).WithGlobal("tenant", demo.Tenant)
+		tourValue.story.ToServer(server)
+		tourValue.command.Line = tourValue.command.Line.WithGlobal("postgres", tourValue.story.Flow.Server).WithGlobal("tenant", tour.Tenant)
 		freeze = "freeze --to postgres --accept " + serversetup.NeedsHook + " --owner demo --reason disposable"
 		promote += " --accept " + hold.RehearsalMissing + " --owner demo --reason disposable"
 	}
 	for _, step := range []demoStep{
-		{act: tour.introduce},
+		{act: tourValue.introduce},
 		{heading: "1. Preview. A command changes nothing until you add --confirm or --yes.", command: freeze},
 		{heading: "2. Freeze the journal under a writer fence. Further previews are left out.", command: freeze + " --yes"},
-		{act: tour.tryToWrite},
+		{act: tourValue.tryToWrite},
 		{heading: "3. Import the whole history.", command: "import --yes"},
 		{heading: "4. Check parity: ask both stores the same questions.", command: "compare --yes"},
 		{heading: "5. Promote the copy. The command cutover does steps 2 to 5 at once.", command: promote},
-		{heading: "6. Work goes on.", act: tour.retryOldOperation},
-		{act: tour.addTodo},
+		{heading: "6. Work goes on.", act: tourValue.retryOldOperation},
+		{act: tourValue.addTodo},
 		{heading: "7. Roll back by a fenced export, which keeps the new work.", command: "rollback --yes"},
-		{act: tour.findTodoInJournal},
-		{heading: "8. Rehearse. Three copies, called arms, get the same work and are compared.", act: tour.openMarkdownGoal},
+		{act: tourValue.findTodoInJournal},
+		{heading: "8. Rehearse. Three copies, called arms, get the same work and are compared.", act: tourValue.openMarkdownGoal},
 		{command: demoRehearsal},
 	} {
-		if err := tour.showStep(ctx, step); err != nil {
+		if err := tourValue.showStep(ctx, step); err != nil {
 			return err
 		}
 	}
-	return t.Say("\nFor your own Goals, which your LoopX then checks, run:\n  " + screen.Shell(e.program) + " cutover --all --to sqlite --confirm\n")
+	return t.Say("\nFor your own Goals, which your LoopX then checks, run:\n  " + cmdline.Shell(e.program) + " cutover --all --to sqlite --confirm\n")
 }
 
 func (d *demoTour) openGoal(dir, id string) error {
-	set, err := goals.Open(goals.Choice{Registry: demoRegistryPath(dir), GoalID: id}, d.readSurroundings)
+	set, err := locate.Open(locate.Choice{Registry: demoRegistryPath(dir), GoalID: id}, d.readSurroundings)
 	if err != nil {
 		return err
 	}
@@ -100,9 +103,9 @@ func (d *demoTour) openGoal(dir, id string) error {
 		return err
 	}
 	d.displayRoot, d.cache = dir, &sharedCache{locationShown: true}
-	d.story = demo.Story{
+	d.story = tour.Story{
 		Flow:   migrate.At(home, migrate.Options{}).Flow,
-		Target: cutover.Target{Kind: authority.KindSQLite},
+		Target: request.Target{Kind: authority.KindSQLite},
 	}
 	d.command = d.dialogEnv(d.globals).NewCommand(set.Choice, set)
 	d.command.Line = cmdline.Line{}.WithGlobal("loopx", "none").WithGlobal("progress", "none")
@@ -121,20 +124,20 @@ func (d *demoTour) showStep(ctx context.Context, step demoStep) (err error) {
 	}
 	happened, err := step.act(ctx)
 	if err == nil {
-		out.WriteString(screen.Wrap(happened, screen.Width) + "\n")
+		out.WriteString(human.Wrap(happened, human.Width) + "\n")
 	}
 	return err
 }
 
 // rowsAboutLoopX are the labels of the rows that matter only for a Goal that LoopX works on.
-var rowsAboutLoopX = []string{screen.LoopXLabel, acceptLaterLabel, notCheckedLabel}
+var rowsAboutLoopX = []string{human.LoopXLabel, acceptLaterLabel, notCheckedLabel}
 
 // runCommand prints a command's result without its advice. Of a preview that --yes executes, only a comparison is shown.
 func (d *demoTour) runCommand(ctx context.Context, line cmdline.Line, out *bytes.Buffer) error {
 	command := d.command.Derive(line.Without("yes"))
 	a := command.Run(ctx)
 	if a.CanExecute() && line.Has("yes") {
-		if a.Command == cutover.CommandCompare {
+		if a.Command == request.CommandCompare {
 			if err := screen.Tables(out, a.Summary(), out, false); err != nil {
 				return err
 			}
@@ -148,25 +151,25 @@ func (d *demoTour) runCommand(ctx context.Context, line cmdline.Line, out *bytes
 	for i, table := range a.Tables {
 		a.Tables[i].Rows = slices.DeleteFunc(table.Rows, func(row screen.Row) bool { return slices.Contains(rowsAboutLoopX, row.Cells[0]) })
 	}
-	return answer.Printer{Stdout: out, Now: d.now}.Text(a.Answer)
+	return output.Printer{Stdout: out, Now: d.now}.Text(a.Answer)
 }
 
-func (d *demoTour) journal() side.Ref {
-	return d.story.Flow.Goal().Ref(authority.KindFile, side.AccessReadOnly)
+func (d *demoTour) journal() driver.Ref {
+	return d.story.Flow.Goal().Ref(authority.KindFile, driver.AccessReadOnly)
 }
 
 func (d *demoTour) introduce(ctx context.Context) (_ string, err error) {
 	d.old, err = demogoal.ReadOldCommit(ctx, d.stores, d.journal())
-	return "This is a disposable copy of " + demo.Goal + ", a Goal in a JSON journal (file-v0). Every command is really executed. " +
+	return "This is a disposable copy of " + tour.Goal + ", a Goal in a JSON journal (file-v0). Every command is really executed. " +
 		"LoopX is not needed: its agents are simulated.", err
 }
 
 func (d *demoTour) tryToWrite(ctx context.Context) (string, error) {
-	_, err := writer.Writer{Place: d.story.Flow.Place, Stores: d.stores}.Write(ctx, "demo-frozen")
+	_, err := testwriter.Writer{Place: d.story.Flow.Place, Stores: d.stores}.Write(ctx, "demo-frozen")
 	if err == nil {
 		return "", errors.New("the fence did not refuse the demo's write")
 	}
-	if refusal := hold.AsRefusal(err); refusal.Kind == hold.KindRefused {
+	if refusal := failure.AsRefusal(err); refusal.Kind == failure.KindRefused {
 		return screen.Coded("An agent tries to write, and is refused", refusal.Reason), nil
 	}
 	return "", err
@@ -185,7 +188,7 @@ func (d *demoTour) addTodo(ctx context.Context) (string, error) {
 }
 
 func (d *demoTour) findTodoInJournal(ctx context.Context) (string, error) {
-	head, err := side.Query(ctx, d.stores, d.journal(), side.History.Load)
+	head, err := storeops.Query(ctx, d.stores, d.journal(), authority.History.Load)
 	if err == nil && !bytes.Contains(head.Projection, []byte(demoTodo)) {
 		err = errors.New("the journal lacks the demo's Todo")
 	}

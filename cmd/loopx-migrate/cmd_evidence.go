@@ -12,14 +12,15 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
+	"github.com/loopx-project/loopx-migrate/internal/cli/report"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/internal/verify/checklist"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 func (e *env) evidenceCommand() *command {
@@ -44,27 +45,27 @@ func (e *env) evidenceCommand() *command {
 	}
 }
 
-func (e *env) evidenceVerify(_ context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
+func (e *env) evidenceVerify(_ context.Context, c *cli.Context, _ globals) (*output.Answer, error) {
 	checked, err := evidence.Verify(c.Args().First())
 	if _, isInvalid := errors.AsType[*evidence.BundleError](err); isInvalid && errors.Is(err, fs.ErrNotExist) {
-		return e.refusePathWithoutBundle(c.Args().First(), view.Refusal(err))
+		return e.refusePathWithoutBundle(c.Args().First(), render.Refusal(err))
 	}
 	if err != nil {
 		return nil, err
 	}
 	seal := checked.Index.Seal.String()
 	if want := strings.TrimPrefix(c.String("seal"), "sha256:"); want != "" && want != seal {
-		return nil, hold.Refuse(hold.KindRefused, "evidence_of_another_seal",
+		return nil, failure.Refuse(failure.KindRefused, "evidence_of_another_seal",
 			"the bundle is intact, but it is not the one with that checksum: its own begins with %s", seal[:12])
 	}
-	a := &answer.Answer{Status: answer.Done}
+	a := &output.Answer{Status: output.Done}
 	leadWith(a, "The evidence of "+checked.Index.GoalID+" is intact and consistent. No database was asked.")
 	a.Fact("goal_id", checked.Index.GoalID, "files", len(checked.Index.Entries)+1,
 		"steps_proved", checked.Steps, "rehearsal", string(checked.Rehearsal), "seal", seal)
-	t := screen.Pairs("", "Made", checked.Index.MadeAt.Format(screen.TimeLayout), "Seal", seal)
+	t := screen.Pairs("", "Made", checked.Index.MadeAt.Format(human.TimeLayout), "Seal", seal)
 	if items := checked.Checklist.Items; len(items) > 0 {
 		a.Fact("evidence", items)
-		t.Rows = append(t.Rows, checklist.Summarize(items)...)
+		t.Rows = append(t.Rows, report.SummarizeChecklist(items)...)
 	} else if checked.Rehearsal != "" { // older bundles have no checklist
 		t.Add("Rehearsal", string(checked.Rehearsal))
 	}
@@ -73,7 +74,7 @@ func (e *env) evidenceVerify(_ context.Context, c *cli.Context, _ globals) (*ans
 }
 
 // refusePathWithoutBundle says what the path names instead, and advises the bundle around it or in it, if there is one.
-func (e *env) refusePathWithoutBundle(path string, refusal *hold.Refusal) (*answer.Answer, error) {
+func (e *env) refusePathWithoutBundle(path string, refusal *failure.Refusal) (*output.Answer, error) {
 	var nearby []string
 	switch info, err := os.Stat(path); {
 	case err != nil:
@@ -89,11 +90,11 @@ func (e *env) refusePathWithoutBundle(path string, refusal *hold.Refusal) (*answ
 		refusal.Remedy = "if it is an archive, unpack it and name the folder that has index.json"
 		nearby = []string{filepath.Dir(path)}
 	}
-	a := &answer.Answer{}
+	a := &output.Answer{}
 	if nearby = slices.DeleteFunc(nearby, func(dir string) bool { return !isBundle(dir) }); len(nearby) == 1 {
 		refusal.Remedy = "name the bundle's folder"
 		verify := cmdline.New("evidence verify", e.typed.Select("seal")...).WithArgument(nearby[0])
-		a.SetNext(answer.NextStep{Argv: verify.Argv(), Need: refusal.Remedy})
+		a.SetNext(output.NextStep{Argv: verify.Argv(), Need: refusal.Remedy})
 	}
 	return a, refusal
 }

@@ -13,18 +13,18 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
-	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/hook"
+	"github.com/loopx-project/loopx-migrate/internal/status/preflight"
+	"github.com/loopx-project/loopx-migrate/internal/store/login"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 func (e *env) execCommand() *command {
@@ -47,7 +47,7 @@ func (e *env) execCommand() *command {
 	}
 }
 
-func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	if e.typed.Has("timeout") {
 		return nil, usageError("flag_without_effect", "--timeout does not limit the command; use exec -- timeout TIME COMMAND")
 	}
@@ -83,7 +83,7 @@ func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	if err := e.checkHook(program); err != nil {
 		return nil, err
 	}
-	if set, err := goals.Open(g.Choice, e.readSurroundings); err == nil && set.Root != "" {
+	if set, err := locate.Open(g.Choice, e.readSurroundings); err == nil && set.Root != "" {
 		launch.Config.Follow = set.Root
 		e.applyOwnerDecisions(ctx, set.Root, set.IDs...) // only this project's Goals: a suspended serving host must not delay other projects
 	}
@@ -91,21 +91,21 @@ func (e *env) exec(ctx context.Context, c *cli.Context, g globals) (*answer.Answ
 	if err != nil {
 		return nil, err
 	}
-	return &answer.Answer{Shown: true, Refusal: &hold.Refusal{Kind: hold.Kind(status)}}, nil
+	return &output.Answer{Shown: true, Refusal: &failure.Refusal{Kind: failure.Kind(status)}}, nil
 }
 
 // applyOwnerDecisions brings the local files of joined Goals up to date with their owner's decisions, and
 // prints any warnings.
 func (e *env) applyOwnerDecisions(ctx context.Context, root string, ids ...string) {
 	for _, err := range gateway.FollowDecisions(ctx, root, ids...) {
-		e.warnAlways(view.Sentence(strings.TrimSuffix(err.Error(), ".")))
+		e.warnAlways(render.Sentence(strings.TrimSuffix(err.Error(), ".")))
 	}
 }
 
 // warnAlways prints a warning to standard error even with --output json, because no later command repeats it.
 func (e *env) warnAlways(line string) {
 	if e.outputMode == outputJSON {
-		_, _ = fmt.Fprintln(e.stderr, screen.Clean(line))
+		_, _ = fmt.Fprintln(e.stderr, human.Clean(line))
 	} else {
 		e.progress.Warn(line)
 	}
@@ -114,7 +114,7 @@ func (e *env) warnAlways(line string) {
 // defaultRoot returns the runtime root that LoopX would use here, or "" if there is none. The program that
 // exec runs may name a different one.
 func (e *env) defaultRoot(g globals) string {
-	set, err := goals.Open(g.Choice, e.readSurroundings)
+	set, err := locate.Open(g.Choice, e.readSurroundings)
 	if err != nil {
 		return ""
 	}
@@ -128,7 +128,7 @@ func (e *env) checkHook(program string) error {
 		return gateway.CheckLoopX(program)
 	}
 	if err := gateway.CheckLoopX("loopx"); err != nil {
-		e.progress.Warn(hold.AsRefusal(err).Sentence)
+		e.progress.Warn(failure.AsRefusal(err).Sentence)
 	}
 	return nil
 }
@@ -140,21 +140,21 @@ func (e *env) execGatewayCommand() *command {
 		Hidden:    true,
 		Usage:     "internal: the gateway that exec or an installed hook starts",
 		ArgsUsage: "PID",
-		Action: e.newAction(func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
-			done := &answer.Answer{Status: answer.Done, Shown: true}
+		Action: e.newAction(func(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
+			done := &output.Answer{Status: output.Done, Shown: true}
 			config := e.newGatewayConfig(g)
 			switch c.Args().First() {
 			case "follow":
-				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // also here, since a blocked Goal never reaches "serve"
+				_ = hook.User{Home: e.getenv("HOME")}.Refresh() // also here, since a blocked Goal never reaches "serve"
 				e.applyOwnerDecisions(ctx, g.RuntimeRoot, g.GoalID)
 				return done, nil
-			case plain.ConnectWord:
+			case hook.ConnectWord:
 				login.SetSource(g.postgres, login.Hook)
 				return serversetup.TryLoginAndReport(ctx, g.postgres, g.tenant)
-			case plain.ServeWord:
+			case hook.ServeWord:
 				login.SetSource(g.postgres, login.Hook)
-				_ = plain.User{Home: e.getenv("HOME")}.Refresh() // ignore errors: another release's hook files use the same protocol
-				ctx, stop := plain.User{Home: e.getenv("HOME")}.WhileCurrent(ctx)
+				_ = hook.User{Home: e.getenv("HOME")}.Refresh() // ignore errors: another release's hook files use the same protocol
+				ctx, stop := hook.User{Home: e.getenv("HOME")}.WhileCurrent(ctx)
 				defer stop()
 				return done, gateway.ServeWhileOpen(ctx, os.Stdin, e.stdout, config)
 			}

@@ -8,9 +8,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 func (e *env) explainCommand() *command {
@@ -23,7 +23,7 @@ func (e *env) explainCommand() *command {
 	}
 }
 
-func (e *env) explain(_ context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
+func (e *env) explain(_ context.Context, c *cli.Context, _ globals) (*output.Answer, error) {
 	// People paste a code as it is printed: in parentheses, or as CODE:RECORD.
 	code, _, _ := strings.Cut(strings.Trim(c.Args().First(), "()`. "), ":")
 	code = strings.ReplaceAll(strings.ToLower(code), "-", "_")
@@ -36,7 +36,7 @@ func (e *env) explain(_ context.Context, c *cli.Context, _ globals) (*answer.Ans
 		}
 		return nil, usageError("argument_invalid", "%q is not a reason code; %s", c.Args().First(), hint)
 	}
-	a := &answer.Answer{Status: answer.Done}
+	a := &output.Answer{Status: output.Done}
 	a.Fact("reason", entry)
 	exits := strings.ReplaceAll(strings.Trim(fmt.Sprint(entry.Exits), "[]"), " ", " or ")
 	a.Show(screen.Pairs(entry.Code, "Kind", string(entry.Class), "Exit status", exits,

@@ -10,20 +10,24 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/export"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/records/fact"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
-	"github.com/loopx-project/loopx-migrate/internal/stores/moment"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/format/fact"
+	"github.com/loopx-project/loopx-migrate/internal/goal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/goal/moment"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // archiveScheme is the prefix that names an archive in place of a store's URL.
@@ -40,7 +44,7 @@ func (e *env) exportCommand() *command {
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{
 				Name:     "to",
-				Category: cmdline.Destination,
+				Category: argparse.Destination,
 				Usage:    "backup:FILE, archive:FILE, a folder or a store's `URL`",
 			},
 			&cli.BoolFlag{
@@ -60,7 +64,7 @@ func (e *env) exportCommand() *command {
 	}
 }
 
-func (e *env) export(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) export(ctx context.Context, c *cli.Context, g globals, r request.Request) (*output.Answer, error) {
 	to := c.String("to")
 	if to == "" {
 		return nil, usageError("target_required", "export needs --to: backup:FILE, archive:FILE, a folder or a store's URL")
@@ -100,7 +104,7 @@ func (e *env) export(ctx context.Context, c *cli.Context, g globals, r cutover.R
 }
 
 // exportHistory copies a store's history into an archive or another store.
-func (e *env) exportHistory(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) exportHistory(ctx context.Context, c *cli.Context, g globals, r request.Request) (*output.Answer, error) {
 	to := c.String("to")
 	from, err := e.resolveExportSource(ctx, g, c.String("from"))
 	if err != nil {
@@ -127,8 +131,8 @@ func (e *env) exportHistory(ctx context.Context, c *cli.Context, g globals, r cu
 		locations := append(cmdline.Each("from", c.String("from")), cmdline.Separate("to", archiveScheme+path))
 		a.InsertFlags(cmdline.Spell(locations))
 	}
-	if a.Status == answer.Done {
-		commits := screen.Count(fact.Cursor(result.Facts), "commit")
+	if a.Status == output.Done {
+		commits := human.Count(fact.Cursor(result.Facts), "commit")
 		a.Sentence = "Archived " + commits + " of " + from.Goal + ", and read the file back to its last line."
 	}
 	e.abridge(a)
@@ -136,11 +140,11 @@ func (e *env) exportHistory(ctx context.Context, c *cli.Context, g globals, r cu
 }
 
 // adviseBackupFile advises a backup to the file that --to names without a prefix. It returns nil for any other error.
-func (e *env) adviseBackupFile(to string, err error) *answer.Answer {
-	if filepath.Ext(to) == "" || hold.AsRefusal(err).Reason != "folder_missing" {
+func (e *env) adviseBackupFile(to string, err error) *output.Answer {
+	if filepath.Ext(to) == "" || failure.AsRefusal(err).Reason != "folder_missing" {
 		return nil
 	}
-	return &answer.Answer{Next: e.retry().Without("to", "from").With(cmdline.Attached("to", backupScheme+to)).Argv()}
+	return &output.Answer{Next: e.retry().Without("to", "from").With(cmdline.Attached("to", backupScheme+to)).Argv()}
 }
 
 func isStoreURL(to string) bool {
@@ -163,40 +167,40 @@ func parseOwnStore(to string) (kind authority.Kind, isOwn bool) {
 }
 
 // resolveExportSource returns the store that url names, or the Goal's authority if url is empty.
-func (e *env) resolveExportSource(ctx context.Context, g globals, url string) (side.Ref, error) {
+func (e *env) resolveExportSource(ctx context.Context, g globals, url string) (driver.Ref, error) {
 	if url != "" {
 		return e.resolveStoreURL(g, url)
 	}
 	flow, err := e.openFlow(g)
 	if err != nil {
-		return side.Ref{}, err
+		return driver.Ref{}, err
 	}
 	status, err := flow.Status(ctx)
 	if err != nil {
-		return side.Ref{}, err
+		return driver.Ref{}, err
 	}
 	if status.Verdict.Blocked {
-		return side.Ref{}, hold.Refuse(hold.KindRefused, "no_store_is_authority",
+		return driver.Ref{}, failure.Refuse(failure.KindRefused, "no_store_is_authority",
 			"no store is the authority now: %s", status.Verdict.Detail).
 			WithRemedy("name a store with --from, or follow `status` until the Goal takes writes again")
 	}
 	if status.Verdict.Kind == authority.KindLegacy {
-		return side.Ref{}, hold.Refuse(hold.KindRefused, "no_store_is_authority",
+		return driver.Ref{}, failure.Refuse(failure.KindRefused, "no_store_is_authority",
 			"the Goal is in Markdown files, which have no history to copy").
 			WithRemedy("to back up the files, give --to backup:FILE")
 	}
-	if loss := hold.AsRefusal(status.Health.Err()); loss.Reason == hold.CommitsMissing {
+	if loss := failure.AsRefusal(status.Health.Err()); loss.Reason == hold.CommitsMissing {
 		e.warnAlways("This copy of the history lacks work: " + loss.Sentence + ".")
 	}
 	if status.Verdict.Kind == authority.KindPostgreSQL {
-		return flow.Goal().Live(side.LocateInServer(flow.Goal(), status.Manifest), side.AccessReadOnly), nil
+		return flow.Goal().Live(storeops.LocateInServer(flow.Goal(), status.Manifest), driver.AccessReadOnly), nil
 	}
 	return e.resolveStoreURL(g, string(status.Verdict.Kind)+":")
 }
 
 // archivePath returns the file to write an archive to. If to is a folder, the file is named after the Goal
 // and its last cursor.
-func archivePath(ctx context.Context, flow *cutover.Flow, from side.Ref, to string) (string, error) {
+func archivePath(ctx context.Context, flow *cutover.Flow, from driver.Ref, to string) (string, error) {
 	path, named := strings.CutPrefix(to, archiveScheme)
 	path, err := filepath.Abs(path)
 	if err != nil || named {
@@ -205,7 +209,7 @@ func archivePath(ctx context.Context, flow *cutover.Flow, from side.Ref, to stri
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		return "", missingArchiveFolderError(to)
 	}
-	head, err := side.Query(ctx, flow.Stores, from, side.History.Load)
+	head, err := storeops.Query(ctx, flow.Stores, from, authority.History.Load)
 	if err != nil {
 		return "", err
 	}
@@ -216,15 +220,15 @@ func archivePath(ctx context.Context, flow *cutover.Flow, from side.Ref, to stri
 // meant as the backup's file.
 func missingArchiveFolderError(to string) error {
 	if filepath.Ext(to) == "" {
-		return hold.Refuse(hold.KindRefused, "folder_missing", "the folder %s does not exist", to).
+		return failure.Refuse(failure.KindRefused, "folder_missing", "the folder %s does not exist", to).
 			WithRemedy(backup.MissingFolderRemedy)
 	}
-	return hold.Refuse(hold.KindRefused, "folder_missing", "--to %s is no folder, and does not say what kind of file to write", to).
+	return failure.Refuse(failure.KindRefused, "folder_missing", "--to %s is no folder, and does not say what kind of file to write", to).
 		WithRemedy("give backup:FILE for the whole Goal, or archive:FILE for its history alone")
 }
 
 // verifyArchive verifies an archive. No Goal need be selected, because the archive names its own.
-func (e *env) verifyArchive(ctx context.Context, path, tenant string) (a *answer.Answer, err error) {
+func (e *env) verifyArchive(ctx context.Context, path, tenant string) (a *output.Answer, err error) {
 	archive, err := export.OpenArchive(path)
 	if err != nil {
 		return nil, err
@@ -235,7 +239,7 @@ func (e *env) verifyArchive(ctx context.Context, path, tenant string) (a *answer
 	if err != nil {
 		return nil, err
 	}
-	a = &answer.Answer{Status: answer.Done}
+	a = &output.Answer{Status: output.Done}
 	leadWith(a, "Verified every line of the archive of "+archive.Header().Goal+".")
 	facts := map[string]any{
 		"kind":           "archive",
@@ -243,9 +247,9 @@ func (e *env) verifyArchive(ctx context.Context, path, tenant string) (a *answer
 		"goal_id":        archive.Header().Goal,
 		"archive_sha256": seal.SHA256.String(),
 	}
-	view.LineageFacts(facts, seal.Lineage)
+	render.LineageFacts(facts, seal.Lineage)
 	a.Fact("store", facts)
-	t := withoutDetails(view.Lineage("", "", seal.Lineage))
+	t := withoutDetails(render.Lineage("", "", seal.Lineage))
 	t.Add("Seal", seal.SHA256.String())
 	a.Show(t)
 	return a, nil

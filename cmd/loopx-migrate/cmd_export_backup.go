@@ -9,18 +9,18 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/engine/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
-func (e *env) exportBackup(ctx context.Context, c *cli.Context, g globals, r cutover.Request, file string) (*answer.Answer, error) {
+func (e *env) exportBackup(ctx context.Context, c *cli.Context, g globals, r request.Request, file string) (*output.Answer, error) {
 	if c.IsSet("from") || c.IsSet("through") {
 		return nil, usageError("flags_exclude", "a backup is of the Goal's authority as it is then, and takes neither --from nor --through")
 	}
@@ -31,7 +31,7 @@ func (e *env) exportBackup(ctx context.Context, c *cli.Context, g globals, r cut
 	// Do not create the folder: if a drive is not mounted, the backup would go to the disk below its mount
 	// point.
 	if file != "" && os.IsPathSeparator(file[len(file)-1]) && !pathname.Exists(r.Backup) {
-		return nil, hold.Refuse(hold.KindRefused, "folder_missing", "the folder of the backup, %s, does not exist", file).
+		return nil, failure.Refuse(failure.KindRefused, "folder_missing", "the folder of the backup, %s, does not exist", file).
 			WithRemedy(backup.MissingFolderRemedy)
 	}
 	if e.asSubcommand != nil && e.parent.typed.Has("yes") {
@@ -39,7 +39,7 @@ func (e *env) exportBackup(ctx context.Context, c *cli.Context, g globals, r cut
 	}
 	a, err := e.runRequest(ctx, g, r)
 	defer e.abridge(a)
-	if a == nil || a.Status != answer.Done {
+	if a == nil || a.Status != output.Done {
 		return a, err
 	}
 	goal, written := e.globals.GoalID, e.outcome.Result.Facts["file"]
@@ -64,7 +64,7 @@ func (e *env) withStdio(ctx context.Context, c *cli.Context) (context.Context, e
 	}
 	stdout := e.stdout
 	if file, is := strings.CutPrefix(c.String("to"), backupScheme); is && isStdoutPath(file) && e.declared.WritesBackup {
-		if screen.Terminal(stdout) {
+		if system.Terminal(stdout) {
 			return ctx, usageError("flag_value", "backup:%s writes the backup to standard output, which is a terminal; pipe or redirect it", file)
 		}
 		e.stdout = e.stderr
@@ -76,7 +76,7 @@ func isStdoutPath(path string) bool {
 	return path == backup.Stdio || path == "/dev/stdout" || path == "/dev/fd/1"
 }
 
-func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	ctx, endLoopX := e.shareLoopX(ctx)
 	defer endLoopX()
 	folder, isBackup := strings.CutPrefix(c.String("to"), backupScheme)
@@ -104,13 +104,13 @@ func (e *env) exportAll(ctx context.Context, c *cli.Context, g globals) (*answer
 
 // refuseMissingBackupFolder refuses a destination that is no folder. For the name of a backup's file, it advises the
 // folder of that file.
-func (e *env) refuseMissingBackupFolder(folder string) (*answer.Answer, error) {
-	refusal := hold.Refuse(hold.KindRefused, "folder_missing",
+func (e *env) refuseMissingBackupFolder(folder string) (*output.Answer, error) {
+	refusal := failure.Refuse(failure.KindRefused, "folder_missing",
 		"export --all writes one file for each Goal, and %s is not an existing folder", folder).
 		WithRemedy(backup.MissingFolderRemedy)
 	if !hasBackupExtension(folder) {
 		return nil, refusal
 	}
 	toParent := e.retry().Without("to", "yes").With(cmdline.Attached("to", backupScheme+filepath.Dir(folder))).Argv()
-	return &answer.Answer{Next: toParent}, refusal.WithRemedy("name a folder in place of the file")
+	return &output.Answer{Next: toParent}, refusal.WithRemedy("name a folder in place of the file")
 }

@@ -12,15 +12,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/export"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/status/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/backuptest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
 func TestExportAllMissesNoGoal_Slow(t *testing.T) {
@@ -175,7 +175,7 @@ func TestCommandThatMeetsDamageDoesNotSayThatAgentsCanWork(t *testing.T) {
 		clear(damaged[page*pageSize:][:pageSize])
 		e2e.WriteFile(t, database, damaged)
 		// Otherwise status would fail for the damage that the previous backup has met.
-		require.NoError(t, reconcile.Remember(&side.Goal{Folder: manifest.Open(place)}, false))
+		require.NoError(t, reconcile.Remember(&storeops.Goal{Folder: manifest.Open(place)}, false))
 		want := "unknown" // the next write may not touch this page
 		if user.RunCLI("status").Exit != 0 {
 			want = "no"

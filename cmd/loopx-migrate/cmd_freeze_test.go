@@ -8,9 +8,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
@@ -36,8 +37,8 @@ func TestFreezeOfALongHistoryNamesTheQualification(t *testing.T) {
 	t.Parallel()
 	notesFor := func(commits uint64) []cutover.Note {
 		plan := cutover.Plan{Target: cutover.PlanSide{Kind: authority.KindSQLite}, Summary: cutover.Summary{Commits: commits}}
-		var a answer.Answer
-		newEnv("loopx-migrate", nil, nil).showLaterPrerequisites(&a, cutover.Request{Command: "freeze"}, plan)
+		var a output.Answer
+		newEnv("loopx-migrate", nil, nil).showLaterPrerequisites(&a, request.Request{Command: "freeze"}, plan)
 		notes, _ := a.Facts["notes"].([]cutover.Note)
 		return notes
 	}

@@ -15,15 +15,14 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/hook"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/runcache"
-	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 )
 
 func (e *env) gatewayCommand() *command {
@@ -50,7 +49,7 @@ func (e *env) gatewayCommand() *command {
 	}
 }
 
-func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	if err := gateway.Supported(); err != nil {
 		return nil, err
 	}
@@ -76,7 +75,7 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 	if err != nil {
 		return nil, err
 	}
-	served, err := goals.Open(g.Choice, e.readSurroundings)
+	served, err := locate.Open(g.Choice, e.readSurroundings)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +92,7 @@ func (e *env) gateway(ctx context.Context, c *cli.Context, g globals) (*answer.A
 	if err := serveGateway(ctx, c, config); err != nil {
 		return nil, err
 	}
-	return &answer.Answer{Status: answer.Done, Sentence: "The gateway has stopped."}, nil
+	return &output.Answer{Status: output.Done, Sentence: "The gateway has stopped."}, nil
 }
 
 func isListenAddress(address string) bool {
@@ -119,7 +118,7 @@ func serveGateway(ctx context.Context, c *cli.Context, config gateway.Config) er
 		logFields = append([]any{"socket", socket}, logFields...)
 		servers = append(servers, func() error { return gateway.Serve(ctx, local, config) })
 	case c.IsSet("listen") && !c.IsSet("socket"): // the socket was not requested explicitly
-		config.Log.Warn("serving other hosts only", "reason", hold.AsRefusal(err).Sentence)
+		config.Log.Warn("serving other hosts only", "reason", failure.AsRefusal(err).Sentence)
 	default:
 		return err
 	}
@@ -159,7 +158,7 @@ func serveGateway(ctx context.Context, c *cli.Context, config gateway.Config) er
 
 // storesForGoal returns the store drivers for a Goal. Commands that only read its current state fall back to
 // a gateway, so that they work on a host where only the gateway has the database credential or the token.
-func (e *env) storesForGoal(place authority.Place) side.Drivers {
+func (e *env) storesForGoal(place authority.Place) driver.Drivers {
 	stores := gateway.Linked(e.stores, place)
 	if e.declared.ReadsThroughGateway {
 		return gateway.Fallback(stores, place, e.getenv)
@@ -167,7 +166,7 @@ func (e *env) storesForGoal(place authority.Place) side.Drivers {
 	return stores
 }
 
-func (e *env) gatewayEnvironment(c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) gatewayEnvironment(c *cli.Context, g globals) (*output.Answer, error) {
 	if err := e.checkHook(g.loopx); err != nil {
 		return nil, err
 	}
@@ -179,11 +178,11 @@ func (e *env) gatewayEnvironment(c *cli.Context, g globals) (*answer.Answer, err
 	if err != nil {
 		return nil, err
 	}
-	return &answer.Answer{Status: answer.Done, Raw: []byte(text), Facts: map[string]any{"environment": text}}, nil
+	return &output.Answer{Status: output.Done, Raw: []byte(text), Facts: map[string]any{"environment": text}}, nil
 }
 
-func (e *env) gatewayUnit(c *cli.Context, g globals, root string) (*answer.Answer, error) {
-	if err := runcache.CheckPermanent(e.executablePath); err != nil {
+func (e *env) gatewayUnit(c *cli.Context, g globals, root string) (*output.Answer, error) {
+	if err := hook.CheckPermanent(e.executablePath); err != nil {
 		return nil, err
 	}
 	socket, err := gatewaySocket(c)
@@ -192,7 +191,7 @@ func (e *env) gatewayUnit(c *cli.Context, g globals, root string) (*answer.Answe
 	}
 	argv := []string{e.executablePath, "gateway", "--timeout=0s", "--runtime-root=" + root, "--socket=" + socket}
 	// Beside a hook with a URL of its own, the one in this shell is an operator's.
-	logsInAsHook := plain.CurrentUser().Server("") != "" && !e.typed.Has("postgres") && !c.IsSet("run-as")
+	logsInAsHook := hook.CurrentUser().Server("") != "" && !e.typed.Has("postgres") && !c.IsSet("run-as")
 	if g.postgres != "" && !logsInAsHook {
 		argv = append(argv, "--postgres="+pgurl.Effective(g.postgres))
 	}
@@ -220,7 +219,7 @@ func (e *env) gatewayUnit(c *cli.Context, g globals, root string) (*answer.Answe
 		argv = append(argv, "--"+flag+"="+path)
 	}
 	text := gateway.Unit(argv, c.String("run-as"))
-	return &answer.Answer{Status: answer.Done, Raw: []byte(text), Facts: map[string]any{"unit": text}}, nil
+	return &output.Answer{Status: output.Done, Raw: []byte(text), Facts: map[string]any{"unit": text}}, nil
 }
 
 func gatewaySocket(c *cli.Context) (path string, err error) {

@@ -7,15 +7,15 @@ import (
 	"github.com/urfave/cli/v2"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
-	"github.com/loopx-project/loopx-migrate/internal/cli/goallist"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 func (e *env) goalsCommand() *command {
@@ -31,29 +31,29 @@ func (e *env) goalsCommand() *command {
 	}
 }
 
-func (e *env) goals(ctx context.Context, _ *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) goals(ctx context.Context, _ *cli.Context, g globals) (*output.Answer, error) {
 	set, err := e.openGoalSet(g)
 	if err != nil {
-		return e.answerWithOtherGoals(e.findGoalsBeside(g, &goals.Set{})), err
+		return e.answerWithOtherGoals(e.findGoalsBeside(g, &locate.Set{})), err
 	}
 	found, err := e.examineGoals(ctx, g, set, set.IDs)
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Sentence: screen.Count(len(found), "Goal") + "."}
+	a := &output.Answer{Status: output.Done, Sentence: human.Count(len(found), "Goal") + "."}
 	a.Fact("goals", found)
-	goallist.Show(a, found)
+	output.ShowGoals(a, found)
 	e.nameOtherGoals(a, e.findGoalsBeside(g, set))
 	if len(found) == 0 {
 		return a, nil
 	}
-	a.Headline = goallist.Summarize(found)
+	a.Headline = output.SummarizeGoals(found)
 	first := found[0]
-	stopped := slices.IndexFunc(found, func(s goals.State) bool { return s.Health.Answer == "no" })
+	stopped := slices.IndexFunc(found, func(s render.GoalState) bool { return s.Health.Answer == "no" })
 	a.Next = cmdline.New("status").WithGlobal("goal-id", found[max(stopped, 0)].Goal).Argv()
 	switch {
 	case first.Closed():
-		return a, hold.Refuse(hold.KindUnproved, "goals_not_live", "%s", first.Health.Summary)
+		return a, failure.Refuse(failure.KindUnproved, "goals_not_live", "%s", first.Health.Summary)
 	case first.Position == "":
 		return a, nil
 	}
@@ -61,7 +61,7 @@ func (e *env) goals(ctx context.Context, _ *cli.Context, g globals) (*answer.Ans
 }
 
 // findGoalsBeside returns the Goals in the home folder that neither listed nor --all has, unless g names a location.
-func (e *env) findGoalsBeside(g globals, listed *goals.Set) []discovery.Found {
+func (e *env) findGoalsBeside(g globals, listed *locate.Set) []discovery.Found {
 	around, err := e.readSurroundings()
 	if err != nil || discovery.IsLocationNamed(g.Choice, around) {
 		return nil
@@ -72,19 +72,19 @@ func (e *env) findGoalsBeside(g globals, listed *goals.Set) []discovery.Found {
 }
 
 // examineGoals returns the state of each Goal in ids, which belong to set.
-func (e *env) examineGoals(ctx context.Context, g globals, set *goals.Set, ids []string) ([]goals.State, error) {
+func (e *env) examineGoals(ctx context.Context, g globals, set *locate.Set, ids []string) ([]render.GoalState, error) {
 	g.installation = installationForList(g.installation)
-	return goals.Look(e.withGoalLocation(ctx, set.Choice), ids, func(id string) (*cutover.Flow, error) {
+	return render.ReadGoalStates(e.withGoalLocation(ctx, set.Choice), ids, func(id string) (*cutover.Flow, error) {
 		flow, err := e.flowOpener(g, set)(id)
 		if err == nil {
-			flow.Stores = store.Memoized(flow.Stores)
+			flow.Stores = stores.Memoized(flow.Stores)
 		}
 		return flow, err
 	})
 }
 
 // flowOpener returns a function that opens the engine for a Goal of set, given its id.
-func (e *env) flowOpener(g globals, set *goals.Set) goals.Flows {
+func (e *env) flowOpener(g globals, set *locate.Set) render.Flows {
 	return func(id string) (*cutover.Flow, error) {
 		home, err := set.Home(id)
 		if err != nil {

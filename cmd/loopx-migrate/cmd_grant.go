@@ -6,11 +6,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/sharing"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/engine/sharing"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -28,12 +29,12 @@ func (e *env) grantCommand() *command {
 	}
 }
 
-func (e *env) changeGrants(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) changeGrants(ctx context.Context, c *cli.Context, g globals, r request.Request) (*output.Answer, error) {
 	flow, err := e.openFlow(g)
 	if err != nil {
 		return nil, err
 	}
-	if name := c.Args().First(); r.Command == cutover.CommandRevoke && !strings.Contains(name, ":") {
+	if name := c.Args().First(); r.Command == request.CommandRevoke && !strings.Contains(name, ":") {
 		if hosts, err := gateway.LoadHosts(flow.Place); err != nil || len(hosts.Hosts) > 0 {
 			r.Principal = name
 			result, err := sharing.Revoke(ctx, flow, r)
@@ -41,7 +42,7 @@ func (e *env) changeGrants(ctx context.Context, c *cli.Context, g globals, r cut
 		}
 		retry := e.retry()
 		retry.Arguments = []string{"os:" + name}
-		return &answer.Answer{Next: retry.Argv()},
+		return &output.Answer{Next: retry.Argv()},
 			usageError("argument_invalid", "no host was invited to this Goal; os:%s is a user of this machine, and role:%[1]s a role of the database", name)
 	}
 	if r.Principal, err = resolveGrantPrincipal(r.Command, c.Args().First(), flow); err != nil {
@@ -52,13 +53,13 @@ func (e *env) changeGrants(ctx context.Context, c *cli.Context, g globals, r cut
 }
 
 // describeGrantChange completes the answer of grant or revoke, which may be nil.
-func (e *env) describeGrantChange(a *answer.Answer, r cutover.Request) *answer.Answer {
+func (e *env) describeGrantChange(a *output.Answer, r request.Request) *output.Answer {
 	if a == nil {
 		return nil
 	}
-	if a.Status == answer.Done {
+	if a.Status == output.Done {
 		a.Sentence = "Granted " + r.Principal + " access to " + e.globals.GoalID + "."
-		if r.Command == cutover.CommandRevoke {
+		if r.Command == request.CommandRevoke {
 			a.Sentence = "Revoked the access of " + r.Principal + " to " + e.globals.GoalID + "."
 		}
 		a.Idle = true
@@ -72,7 +73,7 @@ func (e *env) describeGrantChange(a *answer.Answer, r cutover.Request) *answer.A
 // currently holds a grant, because that user may no longer exist on the host.
 func resolveGrantPrincipal(command, text string, flow *cutover.Flow) (string, error) {
 	principal, err := manifest.ParsePrincipal(text)
-	if err == nil || command != cutover.CommandRevoke || hold.AsRefusal(err).Kind == hold.KindUsage {
+	if err == nil || command != request.CommandRevoke || failure.AsRefusal(err).Kind == failure.KindUsage {
 		return principal, err
 	}
 	list, failed := flow.Grants()
@@ -90,7 +91,7 @@ func resolveGrantPrincipal(command, text string, flow *cutover.Flow) (string, er
 // checkGrant requires a grant on the Goal if the flags name a Goal together with its registry or runtime
 // root. If they name only stores by URL, the permissions of the file system and the database server apply
 // instead.
-func (e *env) checkGrant(ctx context.Context, g globals, r cutover.Request) error {
+func (e *env) checkGrant(ctx context.Context, g globals, r request.Request) error {
 	g.Choice = e.globals.Choice
 	if g.GoalID == "" || (g.RuntimeRoot == "" && g.Registry == "") {
 		return nil

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // Every command that changes something asks for a grant before it looks at anything
@@ -76,7 +76,7 @@ func TestDatabaseRoleAsPrincipal(t *testing.T) {
 	}
 	e2e.PreviewAndExecute(t, 0, e2e.WithArgs(g, "grant", "role:"+role)...)
 	line := e2e.RunJSON(t, 0, e2e.WithArgs(as(role), "freeze", "--to", "sqlite:")...).Next.Argv[2:]
-	if got := e2e.RunJSON(t, 0, line...); got.Status != answer.Done {
+	if got := e2e.RunJSON(t, 0, line...); got.Status != output.Done {
 		t.Errorf("with one: %s", got.Status)
 	}
 	if got := e2e.RunJSON(t, 3, e2e.WithArgs(as(pgtest.Admin), "import")...); got.ReasonCode != "permission_denied" {

@@ -7,12 +7,13 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/view"
 )
 
 func (e *env) grantsCommand() *command {
@@ -24,22 +25,22 @@ func (e *env) grantsCommand() *command {
 	}
 }
 
-func (e *env) grants(_ context.Context, flow *cutover.Flow) (*answer.Answer, error) {
+func (e *env) grants(_ context.Context, flow *cutover.Flow) (*output.Answer, error) {
 	list, err := flow.Grants()
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done}
+	a := &output.Answer{Status: output.Done}
 	leadWith(a, "These users may change "+flow.Place.GoalID()+". You are "+flow.Principal+".")
 	a.Fact("you_are", flow.Principal, "owner", list.Owner,
 		"holders", append([]manifest.GrantChange{}, list.Holders...),
 		"changes", append([]manifest.GrantChange{}, list.Changes...))
-	a.Show(view.Grants(list.Owner, list.Holders))
+	a.Show(render.Grants(list.Owner, list.Holders))
 	return a, showHosts(a, flow)
 }
 
 // showHosts adds the hosts that were invited to the service, and the latest events of its audit trail.
-func showHosts(a *answer.Answer, flow *cutover.Flow) error {
+func showHosts(a *output.Answer, flow *cutover.Flow) error {
 	const shownEvents = 10
 	members, err := gateway.Members(flow.Place)
 	if err != nil || len(members) == 0 {
@@ -68,7 +69,7 @@ func showHosts(a *answer.Answer, flow *cutover.Flow) error {
 		if state == gateway.StateRevoked && slices.ContainsFunc(events, hasLeft) {
 			state = "left"
 		}
-		table.Add(m.Name, state, summarizeAgents(m.Agents, registered[m.Name]), strconv.Itoa(commits), strconv.Itoa(refusals), m.InvitedAt.Format(screen.TimeLayout))
+		table.Add(m.Name, state, summarizeAgents(m.Agents, registered[m.Name]), strconv.Itoa(commits), strconv.Itoa(refusals), m.InvitedAt.Format(human.TimeLayout))
 		host := memberFacts(m, flow.Now())
 		maps.Copy(host, map[string]any{
 			"agents":            m.Agents,
@@ -83,7 +84,7 @@ func showHosts(a *answer.Answer, flow *cutover.Flow) error {
 	events = append([]gateway.Event{}, events[max(0, len(events)-shownEvents):]...)
 	trail := screen.Table{Title: "Latest events", Head: []string{"at", "host", "event", "reason", "operation"}}
 	for _, event := range events {
-		trail.Add(event.At.Format(screen.TimeLayout), event.Host, event.Event, string(event.Reason), event.OperationID)
+		trail.Add(event.At.Format(human.TimeLayout), event.Host, event.Event, string(event.Reason), event.OperationID)
 	}
 	a.Fact("hosts", facts, "trail", events)
 	a.Show(table, trail)

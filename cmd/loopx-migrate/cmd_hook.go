@@ -11,21 +11,23 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/goal/preflight"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/hook"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/servertarget"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/internal/status/preflight"
+	"github.com/loopx-project/loopx-migrate/internal/status/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/status/servertarget"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -47,7 +49,7 @@ func (e *env) hookCommand() *command {
 	}
 }
 
-func (e *env) hook(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) hook(ctx context.Context, c *cli.Context, g globals, r request.Request) (*output.Answer, error) {
 	remove := c.Bool("remove")
 	plan, title, err := e.planHook(ctx, g, remove)
 	if err != nil {
@@ -66,7 +68,7 @@ func (e *env) hook(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 		addresses, warnings = planAddressesForHook(ctx, flows, g.postgres)
 		notes = append(notes, warnings...)
 	}
-	a := &answer.Answer{Status: answer.Preview, Sentence: "This was a preview. Nothing was changed."}
+	a := &output.Answer{Status: output.Preview, Sentence: "This was a preview. Nothing was changed."}
 	if r.Execute && e.asSubcommand != nil && len(notes) > 0 { // the preview above has shown them
 		e.outcome.Notes = notes
 		a.Fact("notes", notes)
@@ -92,15 +94,15 @@ func (e *env) hook(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 		a.Next = withExecutionFlags(cmdline.New("hook", e.typed.Select("remove")...), r, digest)
 		return a, nil
 	case r.PlanDigest != digest:
-		return nil, hold.Refuse(hold.KindConflict, "plan_changed", "the plan is now %s, not the one that was previewed", digest)
+		return nil, failure.Refuse(failure.KindConflict, "plan_changed", "the plan is now %s, not the one that was previewed", digest)
 	}
-	if err := addresses.Apply(ctx, plain.CurrentUser(), g.lockTimeout); err != nil {
+	if err := addresses.Apply(ctx, hook.CurrentUser(), g.lockTimeout); err != nil {
 		return nil, err
 	}
 	if err := plan.Apply(); err != nil {
 		return nil, err
 	}
-	a.Status = answer.Done
+	a.Status = output.Done
 	if remove {
 		a.Sentence = "The hook is removed, and its gateway ends. Shared Goals need loopx-migrate exec again."
 		return a, nil
@@ -108,12 +110,12 @@ func (e *env) hook(ctx context.Context, c *cli.Context, g globals, r cutover.Req
 	a.Sentence = "The hook is installed, and LoopX loads it. Restart any running LoopX dashboard."
 	if _, err := e.checkInstalledHook(ctx, g, a); err != nil {
 		const effect = "The hook is installed, but was not shown to work. hook --remove removes it, and exec works without it."
-		return &answer.Answer{Effect: effect}, err
+		return &output.Answer{Effect: effect}, err
 	}
 	return a, nil
 }
 
-func digestOfHookPlan(plan plain.Plan, addresses servertarget.AddressChange) string {
+func digestOfHookPlan(plan hook.Plan, addresses servertarget.AddressChange) string {
 	if addresses.IsEmpty() {
 		return "sha256:" + plan.Digest().String()
 	}
@@ -121,15 +123,15 @@ func digestOfHookPlan(plan plain.Plan, addresses servertarget.AddressChange) str
 }
 
 // checkInstalledHook fails unless LoopX loads the hook, and adds notes to the answer if the hook cannot connect.
-func (e *env) checkInstalledHook(ctx context.Context, g globals, a *answer.Answer) (*answer.Answer, error) {
-	if err := plain.Probe(ctx, g.installation); err != nil {
+func (e *env) checkInstalledHook(ctx context.Context, g globals, a *output.Answer) (*output.Answer, error) {
+	if err := hook.Probe(ctx, g.installation); err != nil {
 		if ctx.Err() != nil { // an interrupted probe says nothing about the hook
 			return nil, ctx.Err()
 		}
 		if cause, remedy := loopx.FindEnvironmentFault(err); cause != "" {
-			return nil, hold.Refuse(hold.KindUnproved, "loopx_hook_mismatch", "%s", cause).WithRemedy(remedy)
+			return nil, failure.Refuse(failure.KindUnproved, "loopx_hook_mismatch", "%s", cause).WithRemedy(remedy)
 		}
-		return nil, hold.Refuse(hold.KindUnproved, "loopx_hook_mismatch",
+		return nil, failure.Refuse(failure.KindUnproved, "loopx_hook_mismatch",
 			"LoopX does not load the hook: %s; use exec", loopx.Explain(err))
 	}
 	e.showHookLogin(ctx, g, a)
@@ -140,10 +142,10 @@ func (e *env) checkInstalledHook(ctx context.Context, g globals, a *answer.Answe
 // of them works now.
 func (e *env) previewEffectOfHook(ctx context.Context, flows []*cutover.Flow, url string) ([]cutover.Note, error) {
 	var notes []cutover.Note
-	for _, fault := range servertarget.TryHookURL(ctx, listGoals(flows), plain.CurrentUser(), e.executablePath, url) {
+	for _, fault := range servertarget.TryHookURL(ctx, listGoals(flows), hook.CurrentUser(), e.executablePath, url) {
 		goals := strings.Join(fault.Goals, ", ")
 		if fault.WorksNow {
-			return nil, hold.Refuse(hold.KindUnreachable, "selected_store_unreadable",
+			return nil, failure.Refuse(failure.KindUnreachable, "selected_store_unreadable",
 				"the hook has one URL for all Goals, and that of --postgres would stop the agents of %s: %s",
 				goals, fault.Cause).WithRemedy(fault.Remedy)
 		}
@@ -151,14 +153,14 @@ func (e *env) previewEffectOfHook(ctx context.Context, flows []*cutover.Flow, ur
 		if fault.IsCopy {
 			text = "the agents of " + goals + " may lose work through this URL: " + fault.Cause
 		}
-		notes = append(notes, cutover.Note{Label: screen.WarningLabel, Text: text})
+		notes = append(notes, cutover.Note{Label: human.WarningLabel, Text: text})
 	}
 	return notes, ctx.Err()
 }
 
-func (e *env) refuseHookURL(err error) (*answer.Answer, error) {
-	a := &answer.Answer{}
-	a.SetNext(answer.NextStep{Argv: answer.Previewed(e.retry().Argv()), Need: hold.AsRefusal(err).Remedy})
+func (e *env) refuseHookURL(err error) (*output.Answer, error) {
+	a := &output.Answer{}
+	a.SetNext(output.NextStep{Argv: output.Previewed(e.retry().Argv()), Need: failure.AsRefusal(err).Remedy})
 	return a, err
 }
 
@@ -169,7 +171,7 @@ func planAddressesForHook(
 	url string,
 ) (servertarget.AddressChange, []cutover.Note) {
 	// The hook's login reports a server that cannot be read.
-	change, _ := servertarget.PlanWithOwnPasswords(ctx, listGoals(flows), plain.CurrentUser(), url)
+	change, _ := servertarget.PlanWithOwnPasswords(ctx, listGoals(flows), hook.CurrentUser(), url)
 	change = dropAnsweringAddresses(change)
 	change.Hook = "" // it gets the URL as it was typed
 	err := checkAddressChange(ctx, flows, change, url)
@@ -179,20 +181,20 @@ func planAddressesForHook(
 		}
 	}
 	if err != nil {
-		refusal := hold.AsRefusal(err)
+		refusal := failure.AsRefusal(err)
 		text := "backups and other commands keep the old address: " + refusal.Sentence + ". "
 		if refusal.Remedy != "" {
 			text += "First, " + refusal.Remedy + ". "
 		}
 		text += "As an operator, " + reconcile.AdviseRecordingAddress(pgurl.Conceal(url))
-		return servertarget.AddressChange{}, []cutover.Note{{Label: screen.WarningLabel, Text: text}}
+		return servertarget.AddressChange{}, []cutover.Note{{Label: human.WarningLabel, Text: text}}
 	}
 	return change, nil
 }
 
 // noteGoalsThatNeedHook names the Goals that plain LoopX cannot open once the hook is removed.
 func (e *env) noteGoalsThatNeedHook(g globals) []cutover.Note {
-	if !plain.CurrentUser().Consented() {
+	if !hook.CurrentUser().Consented() {
 		return nil
 	}
 	var ids []string
@@ -205,12 +207,12 @@ func (e *env) noteGoalsThatNeedHook(g globals) []cutover.Note {
 		return nil
 	}
 	text := "this stops the agents of " + strings.Join(ids, ", ") + ", unless they run under loopx-migrate exec"
-	return []cutover.Note{{Label: screen.WarningLabel, Text: text}}
+	return []cutover.Note{{Label: human.WarningLabel, Text: text}}
 }
 
 // notePasswordsThatStay names the lines of ~/.pgpass that the hook has used. Other programs may use them too.
 func (e *env) notePasswordsThatStay(g globals) (notes []cutover.Note) {
-	user := plain.CurrentUser()
+	user := hook.CurrentUser()
 	if !user.HasPassword("") {
 		return nil
 	}
@@ -233,13 +235,13 @@ func (e *env) notePasswordsThatStay(g globals) (notes []cutover.Note) {
 }
 
 // showHookLogin adds notes to an answer if the hook cannot connect to the selected Goal's server.
-func (e *env) showHookLogin(ctx context.Context, g globals, a *answer.Answer) {
+func (e *env) showHookLogin(ctx context.Context, g globals, a *output.Answer) {
 	if url := e.recordedServer(g); url != "" {
 		e.showNotes(a, "", e.servers().TryHookLogin(ctx, url).Notes())
 	}
 }
 
-func (e *env) planHook(ctx context.Context, g globals, remove bool) (plan plain.Plan, title string, err error) {
+func (e *env) planHook(ctx context.Context, g globals, remove bool) (plan hook.Plan, title string, err error) {
 	home, err := os.UserHomeDir()
 	if err != nil || !filepath.IsAbs(home) {
 		return plan, "", usageError("usage", "HOME must name your home folder, where the hook is kept")
@@ -247,12 +249,12 @@ func (e *env) planHook(ctx context.Context, g globals, remove bool) (plan plain.
 	p, err := g.installation.Find(ctx)
 	switch {
 	case remove: // works even if LoopX was uninstalled
-		return plain.User{Home: home}.PlanRemoval(p), "Remove the hook", ctx.Err()
+		return hook.User{Home: home}.PlanRemoval(p), "Remove the hook", ctx.Err()
 	case err != nil:
-		return plan, "", hold.Refuse(hold.KindRefused, "loopx_command_failed", "--loopx: %s", loopx.Explain(err)).
+		return plan, "", failure.Refuse(failure.KindRefused, "loopx_command_failed", "--loopx: %s", loopx.Explain(err)).
 			WithRemedy("give --loopx the path of the agents' LoopX")
 	case p.Release == "":
-		return plan, "", hold.Refuse(hold.KindRefused, "loopx_command_failed", "%s", p.Missing).
+		return plan, "", failure.Refuse(failure.KindRefused, "loopx_command_failed", "%s", p.Missing).
 			WithRemedy("install LoopX, or give --loopx the path of the agents' LoopX")
 	}
 	postgres := ""
@@ -266,14 +268,14 @@ func (e *env) planHook(ctx context.Context, g globals, remove bool) (plan plain.
 	if isOnPath && pathname.Same(pathname.Resolve(linked, ""), pathname.Resolve(e.executablePath, "")) {
 		program = linked
 	}
-	if unfit, is := errors.AsType[*hold.Refusal](gateway.CheckLoopX(p.Path)); is {
-		return plan, "", unfit.WithRemedy(plain.UpgradeLoopX)
+	if unfit, is := errors.AsType[*failure.Refusal](gateway.CheckLoopX(p.Path)); is {
+		return plan, "", unfit.WithRemedy(hook.UpgradeLoopX)
 	}
-	plan, err = plain.User{Home: home}.PlanInstall(p, program, postgres)
+	plan, err = hook.User{Home: home}.PlanInstall(p, program, postgres)
 	return plan, "Install the hook into LoopX " + string(p.Release), err
 }
 
-func (e *env) hookTable(title string, plan plain.Plan) screen.Table {
+func (e *env) hookTable(title string, plan hook.Plan) screen.Table {
 	t := screen.Pairs(title)
 	e.addFileRows(&t, "Remove", plan.Remove)
 	if len(plan.Remove) > 0 {
@@ -304,7 +306,7 @@ func (e *env) addFileRows(t *screen.Table, label string, paths []string) {
 		if n := counts[folder]; n == 1 {
 			t.Add(label, e.shortenPath(path))
 		} else if n > 1 {
-			t.Add(label, screen.Count(n, "file")+" in "+e.shortenPath(folder))
+			t.Add(label, human.Count(n, "file")+" in "+e.shortenPath(folder))
 		}
 		delete(counts, folder)
 	}

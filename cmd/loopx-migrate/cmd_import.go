@@ -6,17 +6,19 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/goal/health"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/status/health"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 func (e *env) importCommand() *command {
@@ -42,7 +44,7 @@ func (e *env) importCommand() *command {
 	}
 }
 
-func (e *env) runImport(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) runImport(ctx context.Context, c *cli.Context, g globals, r request.Request) (*output.Answer, error) {
 	from := c.String("from")
 	if r.Follow && from != "" {
 		return e.followServer(ctx, g, r, from, c.String("to"))
@@ -52,7 +54,7 @@ func (e *env) runImport(ctx context.Context, c *cli.Context, g globals, r cutove
 		if err == nil && r.Follow && !r.Execute {
 			e.warnIfMeantAsLocalCopy(a, c.String("to"))
 		}
-		if err == nil && a.Status == answer.Done { // a write to the frozen source leaves only abort as the next step
+		if err == nil && a.Status == output.Done { // a write to the frozen source leaves only abort as the next step
 			showWarnings(a, health.DescribeWorkAtRisk(e.outcome.Health))
 		}
 		return a, err
@@ -68,7 +70,7 @@ func (e *env) runImport(ctx context.Context, c *cli.Context, g globals, r cutove
 }
 
 // copyWithoutMigration copies one store into another, without a migration.
-func (e *env) copyWithoutMigration(ctx context.Context, g globals, r cutover.Request, from, to string) (*answer.Answer, error) {
+func (e *env) copyWithoutMigration(ctx context.Context, g globals, r request.Request, from, to string) (*output.Answer, error) {
 	source, err := e.resolveStoreURL(g, from)
 	if err != nil {
 		return nil, err
@@ -83,25 +85,25 @@ func (e *env) copyWithoutMigration(ctx context.Context, g globals, r cutover.Req
 	if target.Kind == authority.KindPostgreSQL {
 		return e.refuseCopyToPostgres(ctx, g, from, to)
 	}
-	r.To = cutover.Target{Kind: target.Kind, Path: cmp.Or(target.Path, target.Workbench)}
+	r.To = request.Target{Kind: target.Kind, Path: cmp.Or(target.Path, target.Workbench)}
 	if err := e.checkGrant(ctx, g, r); err != nil {
 		return nil, err
 	}
 	flow := e.flowWithoutMigration()
 	result, err := flow.CopyAlone(ctx, r, source, target)
 	a := e.resultAnswer(r, result)
-	if a.Status == answer.Preview && a.Next != nil {
+	if a.Status == output.Preview && a.Next != nil {
 		// Without --from, the execution finds the authority again, with its tenant and login.
 		a.InsertFlags(cmdline.Spell(cmdline.Each("from", e.typed.Value("from"))))
 	} else if err == nil {
-		compare := cmdline.New(cutover.CommandCompare, cmdline.Separate("left", from), cmdline.Separate("right", to))
+		compare := cmdline.New(request.CommandCompare, cmdline.Separate("left", from), cmdline.Separate("right", to))
 		if g.tenant != e.globals.tenant {
 			compare = compare.WithGlobalsOf(e.typed).WithGlobal("tenant", g.tenant)
 			a.Alone = true
 		}
 		a.Next = compare.Argv()
 	}
-	if a.Status == answer.Done {
+	if a.Status == output.Done {
 		a.Sentence = "Copied " + g.GoalID + ". Every row was read back, and the logical digests are equal."
 	}
 	return a, err
@@ -109,22 +111,22 @@ func (e *env) copyWithoutMigration(ctx context.Context, g globals, r cutover.Req
 
 // refuseCopyToOwnStore refuses a standalone copy into one of LoopX's own stores. That is often an attempt to move the
 // Goal there, so the answer also has the command that does.
-func (e *env) refuseCopyToOwnStore(ctx context.Context, g globals, to authority.Kind) (*answer.Answer, error) {
+func (e *env) refuseCopyToOwnStore(ctx context.Context, g globals, to authority.Kind) (*output.Answer, error) {
 	remedy := map[authority.Kind]string{
 		authority.KindFile:   "for a copy, give --to a path, such as file:copy.json",
 		authority.KindSQLite: "for a copy, give --to a path, such as sqlite:copy.sqlite",
 		authority.KindLegacy: "to save the Goal in a file, give --to backup:FILE",
 	}[to]
-	a := &answer.Answer{}
+	a := &output.Answer{}
 	if move := e.findMoveTo(ctx, g, to); move != nil {
 		need := "decide whether agents should continue in " + to.Called()
-		a.SetNext(answer.NextStep{Argv: move, Need: need, Ends: string(to)})
+		a.SetNext(output.NextStep{Argv: move, Need: need, Ends: string(to)})
 	}
 	cause := "a copy without a migration does not go to LoopX's default location"
 	if !storename.KeepsHistory(to) {
 		cause = "this command copies a history, and Markdown files cannot hold one"
 	}
-	return a, hold.Refuse(hold.KindRefused, "target_not_standalone", "%s", cause).WithRemedy(remedy)
+	return a, failure.Refuse(failure.KindRefused, "target_not_standalone", "%s", cause).WithRemedy(remedy)
 }
 
 // findMoveTo returns the rollback or cutover that moves the selected Goal to a kind of store. It returns nil if there
@@ -143,51 +145,51 @@ func (e *env) findMoveTo(ctx context.Context, g globals, to authority.Kind) []st
 	}
 	switch m := status.Manifest; {
 	case m != nil && m.Phase == manifest.PhasePromoted && !m.Final() && m.Source.Kind == to:
-		return cmdline.New(cutover.CommandRollback, cmdline.On("confirm")).Argv()
+		return cmdline.New(request.CommandRollback, cmdline.On("confirm")).Argv()
 	case to == authority.KindLegacy && !mayOfferExport(ctx, flow, &status.Health):
 		return nil
 	}
-	return cmdline.New(cutover.CommandCutover, cmdline.Separate("to", string(to))).Argv()
+	return cmdline.New(request.CommandCutover, cmdline.Separate("to", string(to))).Argv()
 }
 
 // refuseCopyToPostgres refuses a standalone copy into PostgreSQL. If a Goal is selected, the advice fits its
 // current state.
-func (e *env) refuseCopyToPostgres(ctx context.Context, g globals, from, to string) (*answer.Answer, error) {
+func (e *env) refuseCopyToPostgres(ctx context.Context, g globals, from, to string) (*output.Answer, error) {
 	flow, err := e.openFlow(g)
 	if err != nil {
-		return answer.NotIntoServer(from, to, fence.Verdict{}, "")
+		return output.NotIntoServer(from, to, fence.Verdict{}, "")
 	}
 	status, err := flow.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
 	journal := flow.Place.Journal()
-	if taken, err := side.Exists(flow.Place.StoreIdentity()); taken || err != nil {
+	if taken, err := storeops.Exists(flow.Place.StoreIdentity()); taken || err != nil {
 		journal = "" // a folder that has a store identity cannot take a journal with another
 	}
-	return answer.NotIntoServer(from, to, status.Verdict, journal)
+	return output.NotIntoServer(from, to, status.Verdict, journal)
 }
 
 // resolveStoreURL returns the selected Goal's store at a URL. A runtime root is needed only if the URL means
 // LoopX's default location, or if no Goal id was given.
-func (e *env) resolveStoreURL(g globals, url string) (side.Ref, error) {
+func (e *env) resolveStoreURL(g globals, url string) (driver.Ref, error) {
 	if kind, isName := storename.Parse(url); isName && kind == authority.KindPostgreSQL {
 		g = g.withRecordedDatabase()
 	}
 	url, ok := storename.URL(url, g.postgres)
 	if !ok {
-		return side.Ref{}, usageError("store_url_invalid",
+		return driver.Ref{}, usageError("store_url_invalid",
 			"no PostgreSQL server is configured: set LOOPX_MIGRATE_POSTGRES to its URL, which may have a password, or name it as postgres://HOST/DATABASE without one")
 	}
-	at, err := store.Parse(url)
+	at, err := stores.Parse(url)
 	if err != nil {
-		return side.Ref{}, err
+		return driver.Ref{}, err
 	}
 	var place *authority.Place
 	if at.Own() || g.GoalID == "" {
 		h, err := g.Home()
 		if err != nil {
-			return side.Ref{}, err
+			return driver.Ref{}, err
 		}
 		g.GoalID = h.Place.GoalID()
 		if at.Own() {

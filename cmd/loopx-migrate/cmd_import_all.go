@@ -8,26 +8,27 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/localcopy"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
-	"github.com/loopx-project/loopx-migrate/internal/stores/hiddenstore"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/engine/localcopy"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/hiddenstore"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/hook"
+	"github.com/loopx-project/loopx-migrate/internal/store/login"
+	"github.com/loopx-project/loopx-migrate/internal/store/sqlitestore"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // followAllGoals keeps a local copy of each of this machine's Goals that is in PostgreSQL.
-func (e *env) followAllGoals(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) followAllGoals(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	if !hasFormOfLocalCopy(c) {
-		a := &answer.Answer{Next: e.correctToLocalCopy(c.String("to"))}
+		a := &output.Answer{Next: e.correctToLocalCopy(c.String("to"))}
 		return a, usageError("flags_exclude", "import --all needs --from postgres --to sqlite:DIR --follow")
 	}
 	folder, err := parseFolderOfCopies(c)
@@ -43,7 +44,7 @@ func (e *env) followAllGoals(ctx context.Context, c *cli.Context, g globals) (*a
 		return nil, err
 	}
 	if g.postgres == "" { // as for a backup, so that a service needs no operator's password
-		e.stores = plain.CurrentUser().WithFallback(e.stores, login.Read)
+		e.stores = hook.CurrentUser().WithFallback(e.stores, login.Read)
 	}
 	found, others, err := e.findGoalsToCopy(g, folder)
 	if err != nil {
@@ -63,7 +64,7 @@ func (e *env) followAllGoals(ctx context.Context, c *cli.Context, g globals) (*a
 			found, _, err := e.findGoalsToCopy(g, folder)
 			return found, err
 		},
-		Log: func(line string) { e.progress.Warn(screen.Clean(line)) },
+		Log: func(line string) { e.progress.Warn(human.Clean(line)) },
 	}
 	for _, other := range others { // a service shows its answer only when it is stopped
 		if other.Excluded != "" {
@@ -85,7 +86,7 @@ func hasFormOfLocalCopy(c *cli.Context) bool {
 }
 
 func isSQLiteAtPath(url string) bool {
-	to, err := store.Parse(url)
+	to, err := stores.Parse(url)
 	return err == nil && to.Kind == authority.KindSQLite && !to.Own()
 }
 
@@ -106,7 +107,7 @@ func parseFolderOfCopies(c *cli.Context) (string, error) {
 	if c.IsSet("accept") {
 		return "", usageError("flags_exclude", "import --all accepts no hold")
 	}
-	to, err := store.Parse(c.String("to"))
+	to, err := stores.Parse(c.String("to"))
 	if err != nil {
 		return "", err
 	}
@@ -150,8 +151,8 @@ type copyRow struct {
 	Sentence string           `json:"sentence,omitempty"` // why it has no current copy
 }
 
-func (e *env) previewCopies(folder string, found []localcopy.Found) *answer.Answer {
-	a := &answer.Answer{Status: answer.Preview, Sentence: "This was a preview. Nothing was changed."}
+func (e *env) previewCopies(folder string, found []localcopy.Found) *output.Answer {
+	a := &output.Answer{Status: output.Preview, Sentence: "This was a preview. Nothing was changed."}
 	a.Next = e.retry().With(cmdline.On("yes")).Argv()
 	rows := []copyRow{}
 	var ids []string
@@ -160,14 +161,14 @@ func (e *env) previewCopies(folder string, found []localcopy.Found) *answer.Answ
 		if goal.Err != nil {
 			cause := localcopy.Status{Trouble: goal.Err}.Cause()
 			rows = append(rows, copyRow{Goal: goal.ID, Sentence: cause})
-			plan.Add(screen.WarningLabel, goal.ID+" cannot be opened: "+cause)
+			plan.Add(human.WarningLabel, goal.ID+" cannot be opened: "+cause)
 		} else if goal.IsInPostgreSQL() {
 			rows = append(rows, copyRow{Goal: goal.ID, File: goal.File})
 			ids = append(ids, goal.ID)
 		}
 	}
 	if !pathname.Exists(folder) {
-		plan.Add(screen.WarningLabel, "the folder does not exist, and nothing is copied until you mount or create it")
+		plan.Add(human.WarningLabel, "the folder does not exist, and nothing is copied until you mount or create it")
 	}
 	if len(ids) == 0 {
 		plan.Add("Goals", "none yet; each that moves to PostgreSQL")
@@ -180,7 +181,7 @@ func (e *env) previewCopies(folder string, found []localcopy.Found) *answer.Answ
 	return a
 }
 
-func (e *env) reportCopies(statuses []localcopy.Status, err error) *answer.Answer {
+func (e *env) reportCopies(statuses []localcopy.Status, err error) *output.Answer {
 	if err != nil && len(statuses) == 0 {
 		return nil
 	}
@@ -196,16 +197,16 @@ func (e *env) reportCopies(statuses []localcopy.Status, err error) *answer.Answe
 		table.Add(s.Goal, "verified through commit "+s.Copied.String())
 		current++
 	}
-	a := &answer.Answer{Status: answer.Done, Sentence: "No Goal is in PostgreSQL, so nothing was copied."}
+	a := &output.Answer{Status: output.Done, Sentence: "No Goal is in PostgreSQL, so nothing was copied."}
 	a.Fact("goals", rows)
 	if len(statuses) > 0 {
-		a.Sentence = "Stopped with a current copy of " + screen.Thousands(uint64(current)) + " of " +
-			screen.Count(len(statuses), "Goal") + "."
+		a.Sentence = "Stopped with a current copy of " + human.Thousands(uint64(current)) + " of " +
+			human.Count(len(statuses), "Goal") + "."
 		a.Effect = a.Sentence
 		a.Show(table)
 	}
 	if err != nil {
-		a.SetNext(answer.NextStep{Argv: e.retry().Argv(), Need: hold.AsRefusal(err).Remedy})
+		a.SetNext(output.NextStep{Argv: e.retry().Argv(), Need: failure.AsRefusal(err).Remedy})
 	}
 	return a
 }

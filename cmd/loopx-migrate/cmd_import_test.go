@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 func TestCase36JournalGoodBaseline(t *testing.T) {
@@ -41,7 +41,7 @@ func sameRows(t *testing.T, dir, database string) {
 	if err := json.Unmarshal(text, &document); err != nil {
 		t.Fatal(err)
 	}
-	copied, err := store.Opener{}.Open(t.Context(), side.Ref{Kind: authority.KindSQLite, Goal: "j-good", Path: database})
+	copied, err := stores.Opener{}.Open(t.Context(), driver.Ref{Kind: authority.KindSQLite, Goal: "j-good", Path: database})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,10 +8,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/sharing"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/engine/sharing"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 func (e *env) inviteCommand() *command {
@@ -33,7 +34,7 @@ func (e *env) inviteCommand() *command {
 	}
 }
 
-func (e *env) invite(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) invite(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	invite := sharing.Invite{
 		Name:     c.Args().First(),
 		Address:  c.String("address"),
@@ -67,9 +68,9 @@ func (e *env) invite(ctx context.Context, c *cli.Context, g globals) (*answer.An
 			_, _ = fmt.Fprintln(e.stderr, "Warning: the service is not running. Start it: loopx-migrate gateway --listen :"+invite.Address[strings.LastIndexByte(invite.Address, ':')+1:])
 		}
 		_, _ = fmt.Fprintf(e.stderr, "On %s, run loopx-migrate join in the project's folder and paste this secret.\nIt works once, until %s.\n",
-			invite.Name, expires.Local().Format(screen.TimeLayout))
+			invite.Name, expires.Local().Format(human.TimeLayout))
 	}
-	a := &answer.Answer{Status: answer.Done, Raw: []byte(word + "\n")}
+	a := &output.Answer{Status: output.Done, Raw: []byte(word + "\n")}
 	a.Fact("invitation", word, "host", invite.Name, "expires_at", expires, "service", service, "disclosure", disclosure)
 	if len(tasks) > 0 {
 		a.Fact("owner_tasks", tasks)

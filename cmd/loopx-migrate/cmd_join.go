@@ -10,13 +10,13 @@ import (
 	"github.com/urfave/cli/v2"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/goals"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/sharing"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/engine/sharing"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/sharedgoal"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 func (g globals) localLoopX() sharing.LoopX {
@@ -37,7 +37,7 @@ func (e *env) joinCommand() *command {
 	}
 }
 
-func (e *env) join(ctx context.Context, _ *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) join(ctx context.Context, _ *cli.Context, g globals) (*output.Answer, error) {
 	join, err := e.prepareJoin(ctx, g)
 	if err != nil {
 		return nil, err
@@ -49,7 +49,7 @@ func (e *env) join(ctx context.Context, _ *cli.Context, g globals) (*answer.Answ
 	}
 	goal, err := join.Run(ctx)
 	if goal.Unfinished {
-		return &answer.Answer{
+		return &output.Answer{
 			Effect: "The join is unfinished. Remove the cause, and " + again + ".",
 			Next:   e.retry().Argv(),
 		}, err
@@ -57,7 +57,7 @@ func (e *env) join(ctx context.Context, _ *cli.Context, g globals) (*answer.Answ
 		return nil, err
 	}
 	report := sharedgoal.Check(ctx, goal.Flow.Goal())
-	a := &answer.Answer{Status: answer.Done}
+	a := &output.Answer{Status: output.Done}
 	a.Fact("goal_id", invitation.GoalID, "host", goal.Host, "service", invitation.Address, "agents", append([]string{}, goal.Agents...))
 	a.Fact(report.Facts()...)
 	lines := []string{
@@ -75,7 +75,7 @@ func (e *env) join(ctx context.Context, _ *cli.Context, g globals) (*answer.Answ
 	hook, next := d.OfferHook(ctx, g.Choice, goal.Flow)
 	a.Fact("hook", hook)
 	for _, line := range slices.Concat(lines, goal.Warnings, report.Warnings(), []string{cmp.Or(next, "Run LoopX and its agents with: loopx-migrate exec -- COMMAND")}) {
-		a.Raw = append(a.Raw, screen.Wrap(screen.Clean(line), screen.Width)+"\n"...)
+		a.Raw = append(a.Raw, human.Wrap(human.Clean(line), human.Width)+"\n"...)
 	}
 	return a, nil
 }
@@ -85,7 +85,7 @@ func (e *env) prepareJoin(ctx context.Context, g globals) (join sharing.Join, er
 	join = sharing.Join{
 		LoopX:  g.localLoopX(),
 		Choice: g.Choice,
-		Open:   func(home goals.Home) *cutover.Flow { return e.configureGoal(g, migrate.At(home, g.options())).Flow },
+		Open:   func(home locate.Home) *cutover.Flow { return e.configureGoal(g, migrate.At(home, g.options())).Flow },
 	}
 	if join.Around, err = e.readSurroundings(); err != nil {
 		return join, err

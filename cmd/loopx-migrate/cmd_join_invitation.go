@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
 )
 
 const (

@@ -11,14 +11,14 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/config"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/ladder"
-	"github.com/loopx-project/loopx-migrate/programs"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/selftest/ladder"
 )
 
 func (e *env) ladderCommand() *command {
@@ -40,7 +40,7 @@ func (e *env) ladderCommand() *command {
 	}
 }
 
-func (e *env) ladder(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
+func (e *env) ladder(ctx context.Context, c *cli.Context, _ globals) (*output.Answer, error) {
 	selected, unknown, err := ladder.Select(c.StringSlice("only"))
 	switch {
 	case err != nil:
@@ -48,10 +48,10 @@ func (e *env) ladder(ctx context.Context, c *cli.Context, _ globals) (*answer.An
 	case unknown != "":
 		return nil, usageError("unknown_claim", "no claim's id begins with %q; ladder --output json lists them all", unknown)
 	}
-	loopx := programs.Program{Name: programs.LoopX, Path: c.String("with-loopx")}
+	loopx := loopx.FoundProgram{Name: loopx.NameLoopX, Path: c.String("with-loopx")}
 	if loopx.Path != "" {
 		if loopx.Path, err = exec.LookPath(loopx.Path); err != nil {
-			return nil, hold.Unreachable("loopx_unreachable", "--with-loopx names no program", err)
+			return nil, failure.Unreachable("loopx_unreachable", "--with-loopx names no program", err)
 		}
 		loopx.Ask(ctx)
 	}
@@ -67,8 +67,8 @@ func (e *env) ladder(ctx context.Context, c *cli.Context, _ globals) (*answer.An
 	private, unread := l.Private()
 	err = errors.Join(err, unread, l.Close())
 	if stopped := ctx.Err(); errors.Is(stopped, context.Canceled) {
-		return nil, &hold.Refusal{
-			Kind:     hold.KindInterrupted,
+		return nil, &failure.Refusal{
+			Kind:     failure.KindInterrupted,
 			Reason:   "interrupted",
 			Err:      errors.Join(stopped, err),
 			Sentence: "the ladder was stopped and gives no result; its disposable copies are gone",
@@ -89,7 +89,7 @@ func (e *env) newLadder(loopx string) (*ladder.Ladder, error) {
 		LoopX:       loopx,
 		Stores:      e.stores,
 		Operation:   e.newOperationID,
-		Fill:        strings.NewReplacer(answer.OwnerToFill, "ladder", answer.ReasonToFill, "the goal is disposable"),
+		Fill:        strings.NewReplacer(output.OwnerToFill, "ladder", output.ReasonToFill, "the goal is disposable"),
 	})
 }
 
@@ -114,7 +114,7 @@ func (e *env) runInProcess(ctx context.Context, environment, args []string, stdo
 
 // ladderAnswer builds the answer from the self-test's results. Like evidence, they are first scanned for
 // private data, and no flag disables that.
-func ladderAnswer(all []ladder.Result, with ladder.Circumstances, private evidence.Private, allowUnverified, allowPending bool) (*answer.Answer, error) {
+func ladderAnswer(all []ladder.Result, with ladder.Circumstances, private evidence.Private, allowUnverified, allowPending bool) (*output.Answer, error) {
 	text, err := json.Marshal([]any{all, with})
 	if err != nil {
 		return nil, err
@@ -123,11 +123,11 @@ func ladderAnswer(all []ladder.Result, with ladder.Circumstances, private eviden
 		return nil, err
 	}
 	sum := ladder.Add(all)
-	a := &answer.Answer{Status: answer.Done, Sentence: sum.Sentence(), Headline: sum.Sentence()}
+	a := &output.Answer{Status: output.Done, Sentence: sum.Sentence(), Headline: sum.Sentence()}
 	a.Fact("claims", all, "counts", sum, "tried_with", with)
-	a.Show(view.Claims(all))
+	a.Show(render.Claims(all))
 	if sum[ladder.Fail] > 0 { // for the report to the maintainers
-		a.Show(view.TriedWith(with))
+		a.Show(render.TriedWith(with))
 	}
 	testableHere := func(r ladder.Result) bool { return r.State == ladder.Unverified && r.TestedBy == "" }
 	testedAllItCan := sum[ladder.Pass] > 0 && !slices.ContainsFunc(all, testableHere)

@@ -10,12 +10,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/selftest/ladder"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/ladder"
 )
 
 // newTestLadder is the ladder that the command climbs.
@@ -106,7 +106,7 @@ func TestLadderExits(t *testing.T) {
 		"both, one is allowed": {of(ladder.Unverified, ladder.Pending), true, false, "claims_pending"},
 	} {
 		_, err := ladderAnswer(c.all, ladder.Circumstances{}, evidence.Private{}, c.unverified, c.pending)
-		var refusal *hold.Refusal
+		var refusal *failure.Refusal
 		if c.reason == "" && err != nil || c.reason != "" && (!errors.As(err, &refusal) || refusal.Reason != c.reason) {
 			t.Errorf("%s: %v, want %q", name, err, c.reason)
 		}

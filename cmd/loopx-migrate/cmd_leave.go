@@ -6,12 +6,13 @@ import (
 	"github.com/urfave/cli/v2"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/internal/sharing"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/engine/sharing"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
 )
 
 func (e *env) leaveCommand() *command {
@@ -27,14 +28,14 @@ func (e *env) leaveCommand() *command {
 	}
 }
 
-func (e *env) leave(ctx context.Context, _ *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) leave(ctx context.Context, _ *cli.Context, g globals, r request.Request) (*output.Answer, error) {
 	flow, err := e.findGoalToLeave(g, r)
 	if err != nil {
 		return nil, err
 	}
 	result, err := sharing.Leave(ctx, flow, r)
 	a := e.resultAnswer(r, result)
-	if a.Status == answer.Done {
+	if a.Status == output.Done {
 		a.Sentence = "This host has left " + flow.Place.GoalID() + "."
 	}
 	e.abridge(a)
@@ -43,9 +44,9 @@ func (e *env) leave(ctx context.Context, _ *cli.Context, g globals, r cutover.Re
 
 // findGoalToLeave opens the Goal that leave applies to. It also finds a Goal that an earlier run of the same
 // command has removed from the registry, since the flags may now select another Goal, or none.
-func (e *env) findGoalToLeave(g globals, r cutover.Request) (*cutover.Flow, error) {
+func (e *env) findGoalToLeave(g globals, r request.Request) (*cutover.Flow, error) {
 	at := func(place authority.Place) *cutover.Flow {
-		return e.configureGoal(g, migrate.At(goals.Home{Place: place}, g.options())).Flow
+		return e.configureGoal(g, migrate.At(locate.Home{Place: place}, g.options())).Flow
 	}
 	root := e.defaultRoot(g)
 	if place, found := sharing.FindEarlierLeave(root, g.GoalID, r); found {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 )
 
 // manCommand prints the manual page. It is hidden, because only packagers need it.
@@ -19,12 +19,12 @@ func (e *env) manCommand() *command {
 	}
 }
 
-func (e *env) man(_ context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
+func (e *env) man(_ context.Context, c *cli.Context, _ globals) (*output.Answer, error) {
 	page, err := c.App.ToManWithSection(1)
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Raw: []byte(page)}
+	a := &output.Answer{Status: output.Done, Raw: []byte(page)}
 	a.Fact("page", page)
 	return a, nil
 }

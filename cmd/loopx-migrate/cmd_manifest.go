@@ -6,14 +6,14 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/internal/records/history"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/goal/history"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 func (e *env) manifestCommand() *command {
-	sub := func(name, usage string, run func(context.Context, *cutover.Flow) (*answer.Answer, error)) *command {
+	sub := func(name, usage string, run func(context.Context, *cutover.Flow) (*output.Answer, error)) *command {
 		return &command{
 			Name:               name,
 			Usage:              usage,
@@ -55,7 +55,7 @@ func loadManifest(flow *cutover.Flow) (*manifest.Manifest, error) {
 
 // manifestExport prints canonical JSON as the only thing on stdout, also without
 // --output json, so that it can be kept as a file.
-func (e *env) manifestExport(_ context.Context, flow *cutover.Flow) (*answer.Answer, error) {
+func (e *env) manifestExport(_ context.Context, flow *cutover.Flow) (*output.Answer, error) {
 	m, err := loadManifest(flow)
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (e *env) manifestExport(_ context.Context, flow *cutover.Flow) (*answer.Ans
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Raw: append(text, '\n')}
+	a := &output.Answer{Status: output.Done, Raw: append(text, '\n')}
 	a.Fact("manifest", json.RawMessage(text))
 	return a, nil
 }

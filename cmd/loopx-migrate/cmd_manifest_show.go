@@ -9,16 +9,17 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/records/history"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/history"
+	"github.com/loopx-project/loopx-migrate/internal/status/health"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/view"
 )
 
 // goalHistory is the history of one Goal.
@@ -32,7 +33,7 @@ type goalHistory struct {
 }
 
 // manifestShow prints the Goal's history, and the steps of its latest migration.
-func (e *env) manifestShow(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) manifestShow(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	if c.Bool("all") {
 		return e.showAllHistories(ctx, g)
 	}
@@ -45,7 +46,7 @@ func (e *env) manifestShow(ctx context.Context, c *cli.Context, g globals) (*ans
 	for _, attempt := range found.Attempts {
 		table.Add(attempt.Cells()...)
 	}
-	a := &answer.Answer{Status: answer.Done}
+	a := &output.Answer{Status: output.Done}
 	a.Fact("history", found.Attempts, "history_incomplete", found.Unread)
 	a.Show(table)
 	m, err := loadManifest(flow)
@@ -66,15 +67,15 @@ func summarizeManifest(m *manifest.Manifest) screen.Table {
 		if s.FinishedBy != "" {
 			text += ", finished by " + s.FinishedBy
 		}
-		t.Add("Step", text+", "+s.FinishedAt.Format(screen.TimeLayout))
+		t.Add("Step", text+", "+s.FinishedAt.Format(human.TimeLayout))
 	}
-	for _, row := range view.Migration(cutover.Status{Manifest: m}).Rows {
+	for _, row := range render.Migration(health.Status{Manifest: m}).Rows {
 		if row.Failing {
 			t.Rows = append(t.Rows, row)
 		}
 	}
-	for _, row := range view.Accepted(m).Rows {
-		t.Add(screen.AcceptedLabel, row.Cells[0])
+	for _, row := range render.Accepted(m).Rows {
+		t.Add(human.AcceptedLabel, row.Cells[0])
 	}
 	return t
 }
@@ -85,7 +86,7 @@ func (e *env) readHistory(place authority.Place) goalHistory {
 	records.SourceLost = isRetiredFileGone(place, records.Current)
 	found := goalHistory{Goal: place.GoalID(), Attempts: records.Attempts(e.now()), err: err}
 	if err != nil {
-		found.Unread = hold.AsRefusal(err).Reason
+		found.Unread = failure.AsRefusal(err).Reason
 	}
 	return found
 }
@@ -102,14 +103,14 @@ func incompleteHistories(all []goalHistory) screen.Table {
 	table := screen.Table{Title: "Attempts may be missing"}
 	for _, h := range all {
 		if h.err != nil {
-			table.Add(h.Goal + ": " + screen.Coded(hold.AsRefusal(h.err).Sentence, h.Unread))
+			table.Add(h.Goal + ": " + screen.Coded(failure.AsRefusal(h.err).Sentence, h.Unread))
 		}
 	}
 	return table
 }
 
 // showAllHistories prints one history for all Goals of the machine, also those that were handed over.
-func (e *env) showAllHistories(ctx context.Context, g globals) (*answer.Answer, error) {
+func (e *env) showAllHistories(ctx context.Context, g globals) (*output.Answer, error) {
 	for _, name := range []string{"goal-id", "state-file"} {
 		if e.typed.Has(name) {
 			return nil, usageError("flags_exclude", "--%s applies to one Goal and cannot be combined with --all", name)
@@ -130,8 +131,8 @@ func (e *env) showAllHistories(ctx context.Context, g globals) (*answer.Answer, 
 		}
 	}
 	table := mergeHistories(all)
-	a := &answer.Answer{Status: answer.Done}
-	leadWith(a, screen.Count(len(table.Rows), "attempt")+" on "+screen.Count(len(all), "Goal")+".")
+	a := &output.Answer{Status: output.Done}
+	leadWith(a, human.Count(len(table.Rows), "attempt")+" on "+human.Count(len(all), "Goal")+".")
 	a.Fact("goals", all)
 	a.Show(table, incompleteHistories(all))
 	e.nameOtherGoals(a, others)
@@ -141,7 +142,7 @@ func (e *env) showAllHistories(ctx context.Context, g globals) (*answer.Answer, 
 func (e *env) readHistoryOfFound(found discovery.Found) goalHistory {
 	home, err := found.Set.Home(found.ID)
 	if err != nil {
-		return goalHistory{Goal: found.ID, Attempts: []history.Attempt{}, Unread: hold.AsRefusal(err).Reason, err: err}
+		return goalHistory{Goal: found.ID, Attempts: []history.Attempt{}, Unread: failure.AsRefusal(err).Reason, err: err}
 	}
 	return e.readHistory(home.Place)
 }

@@ -9,15 +9,16 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 func (e *env) pgCommand() *command {
@@ -115,7 +116,7 @@ func pgServer(g globals) (pgstore.Server, error) {
 	return pgstore.Server{DSN: g.postgres, LockWait: g.lockTimeout}, nil
 }
 
-func (e *env) pgInstall(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) pgInstall(ctx context.Context, c *cli.Context, g globals, r request.Request) (*output.Answer, error) {
 	server, err := pgServer(g)
 	if err != nil {
 		return nil, err
@@ -152,7 +153,7 @@ func (e *env) pgInstall(ctx context.Context, c *cli.Context, g globals, r cutove
 	if err != nil {
 		return nil, err
 	}
-	return e.previewOrExecuteSQL(r, plan, cmdline.Split(answer.InstallArguments(options)), func() error {
+	return e.previewOrExecuteSQL(r, plan, cmdline.Split(output.InstallArguments(options)), func() error {
 		_, err := pgstore.Install(ctx, server, options)
 		return explainRefusedInstallation(ctx, server, err)
 	}, about...)
@@ -187,37 +188,37 @@ func describeInstallation(o pgstore.InstallOptions) []string {
 // previewOrExecuteSQL previews an SQL plan or, with --execute and the preview's digest, calls run. command is
 // the one that the preview prints, and about summarizes the plan as alternating labels and texts.
 func (e *env) previewOrExecuteSQL(
-	r cutover.Request,
+	r request.Request,
 	plan pgstore.Plan,
 	command cmdline.Line,
 	run func() error,
 	about ...string,
-) (*answer.Answer, error) {
+) (*output.Answer, error) {
 	digest := "sha256:" + authority.DigestOf([]byte(plan.Digest().String()+"\n"+urlWithoutRole(e.globals.postgres))).String()
-	a := &answer.Answer{Status: "preview", Sentence: "This was a preview. Nothing was changed."}
+	a := &output.Answer{Status: "preview", Sentence: "This was a preview. Nothing was changed."}
 	a.Fact("operation_id", r.OperationID, "plan_digest", digest)
 	if !r.Execute {
 		a.Fact("sql", plan.Text())
-		title := strings.TrimSuffix(view.Sentence(plan.Title), ".") + ": " + urlWithoutRole(e.globals.postgres)
+		title := strings.TrimSuffix(render.Sentence(plan.Title), ".") + ": " + urlWithoutRole(e.globals.postgres)
 		role := pgurl.Resolve(e.globals.postgres).Role + ", acting as the owner of the tables"
 		summary := screen.Pairs(title, slices.Concat([]string{"Role", role}, about)...)
 		if e.details {
-			a.Show(summary, view.SQL(plan))
+			a.Show(summary, render.SQL(plan))
 		} else {
-			summary.Add("SQL", screen.Count(strings.Count(plan.Text(), "\n"), "line")+"; --details shows them")
+			summary.Add("SQL", human.Count(strings.Count(plan.Text(), "\n"), "line")+"; --details shows them")
 			a.Show(summary)
 		}
 		a.Next = withExecutionFlags(command, r, digest)
 		return a, nil
 	}
 	if r.PlanDigest != digest {
-		return nil, hold.Refuse(hold.KindConflict, "plan_changed",
+		return nil, failure.Refuse(failure.KindConflict, "plan_changed",
 			"the SQL or the database is now %s, not the one that was previewed", digest)
 	}
 	if err := run(); err != nil {
 		return nil, err
 	}
-	a.Status, a.Sentence = answer.Done, "pg "+strings.ReplaceAll(plan.Title, " ", "-")+" is done."
+	a.Status, a.Sentence = output.Done, "pg "+strings.ReplaceAll(plan.Title, " ", "-")+" is done."
 	a.Headline = a.Sentence
 	return a, nil
 }
@@ -232,7 +233,7 @@ func urlWithoutRole(server string) string {
 	return at.WithoutRole()
 }
 
-func (e *env) pgRotate(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) pgRotate(ctx context.Context, c *cli.Context, g globals, r request.Request) (*output.Answer, error) {
 	server, err := pgServer(g)
 	if err != nil {
 		return nil, err
@@ -246,7 +247,7 @@ func (e *env) pgRotate(ctx context.Context, c *cli.Context, g globals, r cutover
 	}
 	next := authority.Identity(c.String("identity"))
 	if r.Execute && next != "" && next == current {
-		a := &answer.Answer{Status: "replayed", Sentence: "The database has that identity already. Nothing was changed."}
+		a := &output.Answer{Status: "replayed", Sentence: "The database has that identity already. Nothing was changed."}
 		a.Fact("operation_id", r.OperationID, "store_identity", string(current), "replayed", true)
 		return a, nil
 	}
@@ -283,7 +284,7 @@ func groupByHost(roots []string) (hosts []string) {
 		goalCounts[host]++
 	}
 	for _, host := range slices.Sorted(maps.Keys(goalCounts)) {
-		hosts = append(hosts, host+" ("+screen.Count(goalCounts[host], "Goal")+")")
+		hosts = append(hosts, host+" ("+human.Count(goalCounts[host], "Goal")+")")
 	}
 	return hosts
 }

@@ -7,18 +7,18 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
-	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
-	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/store/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
-func (e *env) pgDoctor(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) pgDoctor(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	if g.postgres == "" {
 		g.postgres = e.recordedServer(g)
 	}
@@ -31,11 +31,11 @@ func (e *env) pgDoctor(ctx context.Context, c *cli.Context, g globals) (*answer.
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Sentence: "Every check passed. Nothing was changed."}
+	a := &output.Answer{Status: output.Done, Sentence: "Every check passed. Nothing was changed."}
 	a.Fact("checks", found)
 	failed := slices.DeleteFunc(slices.Clone(found), func(one pgstore.Check) bool { return one.OK })
-	a.Headline = fmt.Sprintf("The server passes %d of %s.", len(found)-len(failed), screen.Count(len(found), "check"))
-	a.Show(view.Checkup(e.selectChecksToShow(found)))
+	a.Headline = fmt.Sprintf("The server passes %d of %s.", len(found)-len(failed), human.Count(len(found), "check"))
+	a.Show(render.Checkup(e.selectChecksToShow(found)))
 	if len(failed) == 0 {
 		return a, nil
 	}
@@ -44,13 +44,13 @@ func (e *env) pgDoctor(ctx context.Context, c *cli.Context, g globals) (*answer.
 		return nil, err
 	}
 	if step.Argv == nil {
-		step = answer.NextStep{Argv: e.retry().Argv(), Need: "do what the failed checks say"}
+		step = output.NextStep{Argv: e.retry().Argv(), Need: "do what the failed checks say"}
 	}
 	if e.globals.postgres == "" && step.Argv[1] == "install" {
 		step.Argv = cmdline.Split(step.Argv).With(cmdline.Attached("postgres", g.postgres)).Argv() // pg install does not use the Goal's recorded URL
 	}
 	a.SetNext(step)
-	return a, hold.Refuse(hold.KindRefused, "server_unsuitable", "the server fails a check; see the first rows")
+	return a, failure.Refuse(failure.KindRefused, "server_unsuitable", "the server fails a check; see the first rows")
 }
 
 // selectChecksToShow leaves out the checks that have passed without advice, unless --details was given. It keeps
@@ -60,7 +60,7 @@ func (e *env) selectChecksToShow(found pgstore.Checkup) (shown pgstore.Checkup) 
 		if check.Role != "" {
 			check.Fix = "as " + check.Role + ": " + check.Fix
 		}
-		if e.details || !check.OK || check.Fix != "" || check.Name == capability.FencingRolesCheck {
+		if e.details || !check.OK || check.Fix != "" || check.Name == driver.FencingRolesCheck {
 			shown = append(shown, check)
 		}
 	}
@@ -73,17 +73,17 @@ func isFailed(name string) func(pgstore.Check) bool {
 
 // adviseInstallation returns the pg install command that repairs failed checks, or the zero value if it repairs none.
 func adviseInstallation(ctx context.Context, server pgstore.Server,
-	o pgstore.DoctorOptions, failed pgstore.Checkup) (answer.NextStep, error) {
+	o pgstore.DoctorOptions, failed pgstore.Checkup) (output.NextStep, error) {
 	repairable := slices.IndexFunc(failed, func(c pgstore.Check) bool { return c.NeedsInstall })
-	if copied := slices.IndexFunc(failed, isFailed(capability.OriginalCheck)); repairable < 0 && copied >= 0 {
+	if copied := slices.IndexFunc(failed, isFailed(driver.OriginalCheck)); repairable < 0 && copied >= 0 {
 		return adviseDeclaringSameDatabase(failed[copied]), nil
 	}
 	if repairable < 0 {
-		return answer.NextStep{}, nil
+		return output.NextStep{}, nil
 	}
 	session, err := pgstore.SessionRole(ctx, server)
 	if err != nil {
-		return answer.NextStep{}, err
+		return output.NextStep{}, err
 	}
 	switch { // without these flags, the checks concern the connecting role
 	case o.Operator == "" && slices.ContainsFunc(failed, isFailed("operator_rights")):
@@ -91,8 +91,8 @@ func adviseInstallation(ctx context.Context, server pgstore.Server,
 	case o.Runtime == "" && o.Operator != session && slices.ContainsFunc(failed, isFailed("runtime_rights")):
 		o.Runtime = session
 	}
-	step := answer.NextStep{
-		Argv: answer.InstallArguments(pgstore.InstallOptions{
+	step := output.NextStep{
+		Argv: output.InstallArguments(pgstore.InstallOptions{
 			Runtime:   []string{o.Runtime},
 			Operators: []string{o.Operator},
 			Format:    serversetup.FormatToInstall(failed),
@@ -104,9 +104,9 @@ func adviseInstallation(ctx context.Context, server pgstore.Server,
 	return step, nil
 }
 
-func adviseDeclaringSameDatabase(copied pgstore.Check) answer.NextStep {
-	step := answer.NextStep{
-		Argv: answer.InstallArguments(pgstore.InstallOptions{SameDatabase: true}),
+func adviseDeclaringSameDatabase(copied pgstore.Check) output.NextStep {
+	step := output.NextStep{
+		Argv: output.InstallArguments(pgstore.InstallOptions{SameDatabase: true}),
 		Need: "make sure that this database replaces the original, which nobody uses any more",
 	}
 	if copied.Role != "" {
@@ -116,19 +116,19 @@ func adviseDeclaringSameDatabase(copied pgstore.Check) answer.NextStep {
 }
 
 // adviseAfterRefusedRotation leads on from a rotation that fences prevent. A copy can keep its identity instead.
-func adviseAfterRefusedRotation(ctx context.Context, server pgstore.Server, err error) (*answer.Answer, error) {
-	refusal := hold.AsRefusal(err)
+func adviseAfterRefusedRotation(ctx context.Context, server pgstore.Server, err error) (*output.Answer, error) {
+	refusal := failure.AsRefusal(err)
 	if refusal.Reason != string(pgstore.ReasonMigrationOpen) {
 		return nil, err
 	}
 	checks, _ := pgstore.Doctor(ctx, server, pgstore.DoctorOptions{}) // without them, the general advice follows
-	a := &answer.Answer{}
-	if copied := slices.IndexFunc(checks, isFailed(capability.OriginalCheck)); copied >= 0 {
+	a := &output.Answer{}
+	if copied := slices.IndexFunc(checks, isFailed(driver.OriginalCheck)); copied >= 0 {
 		step := adviseDeclaringSameDatabase(checks[copied])
 		a.SetNext(step)
 		return a, refusal.WithRemedy(step.Need)
 	}
-	a.SetNext(answer.NextStep{Argv: []string{"pg", "goals"}})
+	a.SetNext(output.NextStep{Argv: []string{"pg", "goals"}})
 	return a, refusal.WithRemedy("keep the identity, and run status on each host: this database is no copy, so moves are not refused")
 }
 
@@ -139,18 +139,18 @@ func explainRefusedInstallation(ctx context.Context, server pgstore.Server, err 
 		return err
 	}
 	checks, _ := pgstore.Doctor(ctx, server, pgstore.DoctorOptions{}) // without them, the server's own refusal stands
-	at := slices.IndexFunc(checks, isFailed(capability.TableOwnersCheck))
-	isFunctionsNote := func(c pgstore.Check) bool { return c.Name == capability.FunctionOwnersCheck }
+	at := slices.IndexFunc(checks, isFailed(driver.TableOwnersCheck))
+	isFunctionsNote := func(c pgstore.Check) bool { return c.Name == driver.FunctionOwnersCheck }
 	if i := slices.IndexFunc(checks, isFunctionsNote); at < 0 && i >= 0 {
-		refusal := hold.AsRefusal(err)
-		return hold.Refuse(refusal.Kind, refusal.Reason, "%s", checks[i].Detail).WithRemedy(checks[i].Fix)
+		refusal := failure.AsRefusal(err)
+		return failure.Refuse(refusal.Kind, refusal.Reason, "%s", checks[i].Detail).WithRemedy(checks[i].Fix)
 	}
 	if at < 0 && checks != nil { // the role can log in. The usual remedy for a missing privilege is this very command
-		return hold.AsRefusal(err).WithRemedy("give the owner's URL in --postgres, with the password in PGPASSWORD. " +
+		return failure.AsRefusal(err).WithRemedy("give the owner's URL in --postgres, with the password in PGPASSWORD. " +
 			"Only if this role is to own the tables, have an administrator give it the schema loopx_control_plane, and create any role that the command names")
 	}
 	if at < 0 {
 		return err
 	}
-	return hold.Refuse(hold.KindRefused, string(pgstore.ReasonNotOwner), "%s", checks[at].Detail).WithRemedy(checks[at].Fix)
+	return failure.Refuse(failure.KindRefused, string(pgstore.ReasonNotOwner), "%s", checks[at].Detail).WithRemedy(checks[at].Fix)
 }

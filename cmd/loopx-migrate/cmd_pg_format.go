@@ -3,10 +3,10 @@ package main
 import (
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
 )
 
 func storeFormatFlag() cli.Flag {
@@ -46,11 +46,11 @@ func describeStoreFormat(o pgstore.InstallOptions) string {
 }
 
 // adviseKeepingFormat leads from a refused format to the one that the database has.
-func adviseKeepingFormat(o pgstore.InstallOptions, err error) (*answer.Answer, error) {
+func adviseKeepingFormat(o pgstore.InstallOptions, err error) (*output.Answer, error) {
 	const need = "decide to keep this database's format; the other one needs new tables (docs/postgresql.md)"
 	o.Format = ""
 	o.Identity = ""
-	a := &answer.Answer{}
-	a.SetNext(answer.NextStep{Argv: answer.InstallArguments(o), Need: need})
-	return a, hold.AsRefusal(err).WithRemedy(need)
+	a := &output.Answer{}
+	a.SetNext(output.NextStep{Argv: output.InstallArguments(o), Need: need})
+	return a, failure.AsRefusal(err).WithRemedy(need)
 }

@@ -5,13 +5,13 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 func (e *env) pgGoalsCommand() *command {
@@ -37,27 +37,27 @@ func (e *env) pgUninstallCommand() *command {
 	}
 }
 
-func (e *env) pgGoals(ctx context.Context, _ *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) pgGoals(ctx context.Context, _ *cli.Context, g globals) (*output.Answer, error) {
 	server, err := pgServer(g)
 	if err != nil {
 		return nil, err
 	}
 	rows, err := pgstore.Goals(ctx, server)
 	if err != nil {
-		if refusal := hold.AsRefusal(err); refusal.Reason == string(pgstore.ReasonNotInstalled) {
+		if refusal := failure.AsRefusal(err); refusal.Reason == string(pgstore.ReasonNotInstalled) {
 			err = refusal.WithRemedy("run pg install as the database's owner, with --store-format v1 if it is new")
 		}
 		return nil, err
 	}
-	found, table := view.ServerGoals(rows)
-	a := &answer.Answer{Status: answer.Done}
-	leadWith(a, "The database has "+screen.Count(len(found), "Goal")+".")
+	found, table := render.ServerGoals(rows)
+	a := &output.Answer{Status: output.Done}
+	leadWith(a, "The database has "+human.Count(len(found), "Goal")+".")
 	a.Fact("goals", found)
 	a.Show(table)
 	return a, nil
 }
 
-func (e *env) pgUninstall(ctx context.Context, _ *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) pgUninstall(ctx context.Context, _ *cli.Context, g globals, r request.Request) (*output.Answer, error) {
 	server, err := pgServer(g)
 	if err != nil {
 		return nil, err
@@ -66,7 +66,7 @@ func (e *env) pgUninstall(ctx context.Context, _ *cli.Context, g globals, r cuto
 		return nil, err
 	}
 	if err := pgstore.CheckUninstall(ctx, server); err != nil {
-		if refusal := hold.AsRefusal(err); refusal.Reason == string(pgstore.ReasonInUse) {
+		if refusal := failure.AsRefusal(err); refusal.Reason == string(pgstore.ReasonInUse) {
 			err = refusal.WithRemedy("leave the schema installed, or drop a trial database in which no Goal is live (docs/postgresql.md)")
 		}
 		return nil, err

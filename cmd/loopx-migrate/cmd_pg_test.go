@@ -9,12 +9,12 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // The identity of a database is rotated once: the same line again says that it was.
@@ -26,7 +26,7 @@ func TestRotatedOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	line := e2e.RunJSON(t, 0, "--postgres="+db.Cluster.Cluster.URL(db.Name, pgtest.Admin), "pg", "rotate-identity").Next.Argv[2:]
-	if got := e2e.RunJSON(t, 0, line...); got.Status != answer.Done {
+	if got := e2e.RunJSON(t, 0, line...); got.Status != output.Done {
 		t.Errorf("%s", got.Status)
 	}
 	identity := db.Text(t, "select store_identity from loopx_control_plane.authority_store_metadata")
@@ -47,7 +47,7 @@ func TestBoundByTheCommandLine(t *testing.T) {
 	bound := func(want string, args ...string) {
 		t.Helper()
 		line := e2e.RunJSON(t, 0, append([]string{server, "pg", "install"}, args...)...).Next.Argv[2:]
-		if got := e2e.RunJSON(t, 0, line...); got.Status != answer.Done {
+		if got := e2e.RunJSON(t, 0, line...); got.Status != output.Done {
 			t.Errorf("%s", got.Status)
 		}
 		if got := db.Text(t, "select coalesce(string_agg(tenant_id, ' ' order by tenant_id), '') from loopx_control_plane.loopx_migrate_bindings"); got != want {
@@ -77,7 +77,7 @@ func TestPgGoalsAndUninstall_Slow(t *testing.T) {
 
 	seen := e2e.Run(t, e2e.WithArgs(admin, "--output=json", "pg", "goals")...)
 	var said struct {
-		Facts struct{ Goals []view.ServerGoal }
+		Facts struct{ Goals []render.ServerGoal }
 	}
 	if err := json.Unmarshal([]byte(seen.Stdout), &said); err != nil || len(said.Facts.Goals) != 2 {
 		t.Fatalf("%v\n%s%s", err, seen.Stdout, seen.Stderr)
@@ -127,7 +127,7 @@ func knowsWhoDidIt(t *testing.T, c *e2e.ServerCase, dir string) {
 	}
 	seen := e2e.Run(t, "--output=json", server, "--tenant=t1", "pg", "trail")
 	var said struct {
-		Facts struct{ Trail []view.AuditEntry }
+		Facts struct{ Trail []render.AuditEntry }
 	}
 	if err := json.Unmarshal([]byte(seen.Stdout), &said); err != nil || len(said.Facts.Trail) != 2 || strings.Contains(seen.Stdout, dir) {
 		t.Fatalf("%v\n%s%s", err, seen.Stdout, seen.Stderr)

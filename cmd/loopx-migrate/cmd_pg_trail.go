@@ -6,10 +6,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 func (e *env) pgTrailCommand() *command {
@@ -23,7 +23,7 @@ func (e *env) pgTrailCommand() *command {
 	}
 }
 
-func (e *env) pgTrail(ctx context.Context, _ *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) pgTrail(ctx context.Context, _ *cli.Context, g globals) (*output.Answer, error) {
 	server, err := pgServer(g)
 	if err != nil {
 		return nil, err
@@ -35,9 +35,9 @@ func (e *env) pgTrail(ctx context.Context, _ *cli.Context, g globals) (*answer.A
 	if err != nil {
 		return nil, err
 	}
-	found, table := view.AuditTrail(entries)
-	a := &answer.Answer{Status: answer.Done}
-	leadWith(a, "The trail of "+cmp.Or(g.GoalID, "the tenant "+g.tenant)+" has "+screen.Count(len(found), "command")+".")
+	found, table := render.AuditTrail(entries)
+	a := &output.Answer{Status: output.Done}
+	leadWith(a, "The trail of "+cmp.Or(g.GoalID, "the tenant "+g.tenant)+" has "+human.Count(len(found), "command")+".")
 	a.Fact("trail", found)
 	a.Show(table)
 	return a, nil

@@ -6,9 +6,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/writer"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/goal/testwriter"
 )
 
 func (e *env) probeWriterCommand() *command {
@@ -37,7 +37,7 @@ func testWriteLocation(g globals) (authority.Place, error) {
 	return h.Place, err
 }
 
-func (e *env) probeWriter(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) probeWriter(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	place, err := testWriteLocation(g)
 	if err != nil {
 		return nil, err
@@ -46,7 +46,7 @@ func (e *env) probeWriter(ctx context.Context, c *cli.Context, g globals) (*answ
 	if err != nil {
 		return nil, err
 	}
-	w := writer.Writer{Place: place, Stores: e.stores, LockWait: g.lockTimeout}
+	w := testwriter.Writer{Place: place, Stores: e.stores, LockWait: g.lockTimeout}
 	if c.Bool("on-input") {
 		w.Ready, w.Asked = e.stdout, c.App.Reader
 	}
@@ -54,7 +54,7 @@ func (e *env) probeWriter(ctx context.Context, c *cli.Context, g globals) (*answ
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Sentence: "NOT refused: one transaction was written."}
+	a := &output.Answer{Status: output.Done, Sentence: "NOT refused: one transaction was written."}
 	a.Fact("operation_id", operation, "cursor", applied.Cursor.String())
 	return a, nil
 }

@@ -5,10 +5,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/records/fact"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/format/fact"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 func (e *env) projectCommand() *command {
@@ -28,7 +28,7 @@ func (e *env) projectCommand() *command {
 	}
 }
 
-func (e *env) runProjectCommand(ctx context.Context, _ *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) runProjectCommand(ctx context.Context, _ *cli.Context, g globals, r request.Request) (*output.Answer, error) {
 	a, err := e.runRequest(ctx, g, r)
 	if a == nil {
 		return nil, err
@@ -36,11 +36,11 @@ func (e *env) runProjectCommand(ctx context.Context, _ *cli.Context, g globals, 
 	e.abridge(a)
 	file := "The state file of " + e.globals.GoalID
 	switch a.Status {
-	case answer.Done:
+	case output.Done:
 		a.Sentence = file + " is up to date, and was read back."
 		if facts := e.outcome.Result.Facts; fact.HasInstalledValidations(facts) {
 			if fact.Display(facts) != fact.DisplayCurrent {
-				a.Sentence = file + " is not updated yet; " + screen.GoalCommand(ctx, e.globals.GoalID, "project") + " says why."
+				a.Sentence = file + " is not updated yet; " + cmdline.GoalCommand(ctx, e.globals.GoalID, "project") + " says why."
 			}
 			a.Sentence = "The accepted commands are installed. " + a.Sentence
 		} else if fact.Display(facts) == fact.DisplayStale {

@@ -7,15 +7,17 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/beside"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
-	"github.com/loopx-project/loopx-migrate/internal/cli/leftovers"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/records/fact"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/engine/prune"
+	"github.com/loopx-project/loopx-migrate/internal/format/fact"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 func (e *env) pruneCommand() *command {
@@ -39,7 +41,7 @@ func (e *env) pruneCommand() *command {
 	}
 }
 
-func (e *env) prune(ctx context.Context, _ *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) prune(ctx context.Context, _ *cli.Context, g globals, r request.Request) (*output.Answer, error) {
 	flow, err := e.openFlow(g)
 	if err != nil {
 		return nil, err
@@ -50,22 +52,22 @@ func (e *env) prune(ctx context.Context, _ *cli.Context, g globals, r cutover.Re
 	if r.Execute {
 		return nil, usageError("argument_missing", "prune --execute needs --free; prune alone lists the names")
 	}
-	all, err := beside.Leftovers(ctx, flow)
+	all, err := prune.Leftovers(ctx, flow)
 	if err != nil {
 		return nil, err
 	}
-	found := leftovers.Group(all)
-	a := &answer.Answer{Status: answer.Done, Headline: flow.Place.GoalID() + ": " + found.DescribeFreeableSpace()}
+	found := render.LeftoverGroup(all)
+	a := &output.Answer{Status: output.Done, Headline: flow.Place.GoalID() + ": " + found.DescribeFreeableSpace()}
 	a.Sentence = a.Headline + " Nothing was changed."
 	if s := e.asSubcommand; s != nil && s.Set == nil && len(found.Free)+len(found.Rollback) > 0 && e.parent.typed.Has("yes") {
 		a.Headline = "Nothing was freed: --yes needs --free NAME or --all. " + a.Headline
 		a.Sentence = a.Headline
 	}
 	e.outcome.Leftovers = all
-	a.Fact("leftovers", append([]beside.Leftover{}, all...))
-	a.Show(leftovers.Tables(all)...)
+	a.Fact("leftovers", append([]prune.Leftover{}, all...))
+	a.Show(render.LeftoverTables(all)...)
 	if e.outputMode != outputJSON && len(found.Free)+len(found.Rollback) > 0 {
-		a.Next = cmdline.New(beside.CommandPrune, cmdline.On("confirm")).Argv()
+		a.Next = cmdline.New(prune.CommandPrune, cmdline.On("confirm")).Argv()
 	} else if len(found.Free) > 0 { // a script that follows "next" is never led to give up a rollback
 		a.Next = found.Free.PruneCommand().Argv()
 	}
@@ -76,14 +78,14 @@ func (e *env) prune(ctx context.Context, _ *cli.Context, g globals, r cutover.Re
 	return a, nil
 }
 
-func (e *env) pruneNamedLeftovers(ctx context.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) pruneNamedLeftovers(ctx context.Context, g globals, r request.Request) (*output.Answer, error) {
 	a, err := e.runRequest(ctx, g, r)
-	if err != nil || a.Status != answer.Done {
+	if err != nil || a.Status != output.Done {
 		return a, err
 	}
 	facts := e.outcome.Result.Facts
 	freed, _ := strconv.ParseInt(facts["freed_bytes"], 10, 64)
-	a.Headline = "Freed " + screen.Size(freed) + "."
+	a.Headline = "Freed " + human.Size(freed) + "."
 	if fact.HasEndedRollback(facts) {
 		a.Headline += " The migration is final, and " + e.goal.Flow.Place.GoalID() + " cannot be rolled back."
 	}
@@ -102,7 +104,7 @@ func (e *env) choosePruneDialog(c *cli.Context) action {
 	return nil
 }
 
-func (e *env) pruneOne(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) pruneOne(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	d, err := e.newPruneDialog(c, g)
 	if err != nil {
 		return nil, err
@@ -114,7 +116,7 @@ func (e *env) pruneOne(ctx context.Context, c *cli.Context, g globals) (*answer.
 	return a, err
 }
 
-func (e *env) pruneAll(ctx context.Context, c *cli.Context, g globals, all []discovery.Found) (*answer.Answer, error) {
+func (e *env) pruneAll(ctx context.Context, c *cli.Context, g globals, all []discovery.Found) (*output.Answer, error) {
 	d, err := e.newPruneDialog(c, g)
 	if err != nil {
 		return nil, err

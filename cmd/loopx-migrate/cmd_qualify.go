@@ -8,12 +8,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/privateserver"
-	"github.com/loopx-project/loopx-migrate/qualify"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/selftest/qualify"
 )
 
 func (e *env) qualifyCommand() *command {
@@ -27,7 +26,7 @@ func (e *env) qualifyCommand() *command {
 			&cli.StringFlag{Name: "server", Usage: "a disposable `URL` for postgres; without it a private server is started"},
 			&cli.StringFlag{
 				Name:     "dir",
-				Category: cmdline.Destination,
+				Category: argparse.Destination,
 				Value:    "qualification",
 				Usage:    "keep the results and the disposable stores in this `DIR`",
 			},
@@ -38,12 +37,12 @@ func (e *env) qualifyCommand() *command {
 	}
 }
 
-func (e *env) qualify(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
+func (e *env) qualify(ctx context.Context, c *cli.Context, _ globals) (*output.Answer, error) {
 	if c.Int("history") < 1 {
 		return nil, usageError("flag_value", "--history must be at least 1")
 	}
-	scratch := store.Scratch{Dir: filepath.Join(c.String("dir"), qualify.StoresDir), Server: c.String("server")}
-	version, stop, err := scratch.Choose(ctx, c.String("store"), privateserver.StartAtURL)
+	scratch := stores.Scratch{Dir: filepath.Join(c.String("dir"), qualify.StoresDir), Server: c.String("server")}
+	version, stop, err := scratch.Choose(ctx, c.String("store"), stores.StartServerAtURL)
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +60,7 @@ func (e *env) qualify(ctx context.Context, c *cli.Context, _ globals) (*answer.A
 	if ledger == nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Sentence: ledger.Sentence(), Tables: view.Qualification(ledger)}
+	a := &output.Answer{Status: output.Done, Sentence: ledger.Sentence(), Tables: render.Qualification(ledger)}
 	a.Fact("qualification", ledger)
 	if err == nil {
 		err = ledger.Err()
@@ -75,8 +74,8 @@ func (e *env) qualifyWriterCommand() *command {
 		Hidden:    true,
 		ArgsUsage: "GOAL",
 		Usage:     "FOR QUALIFY ONLY: commits until it is killed",
-		Action: e.newAction(func(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
-			var scratch store.Scratch
+		Action: e.newAction(func(ctx context.Context, c *cli.Context, _ globals) (*output.Answer, error) {
+			var scratch stores.Scratch
 			err := json.NewDecoder(c.App.Reader).Decode(&scratch)
 			return nil, errors.Join(err, qualify.Write(ctx, scratch, c.Args().First()))
 		}),

@@ -12,20 +12,21 @@ import (
 	"github.com/urfave/cli/v2"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
-	"github.com/loopx-project/loopx-migrate/internal/verify/rehearsalsetup"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
-	"github.com/loopx-project/loopx-migrate/view"
 )
 
 func (e *env) rehearseCommand() *command {
@@ -63,7 +64,7 @@ func (e *env) rehearseCommand() *command {
 			},
 			&cli.StringFlag{
 				Name:     "out",
-				Category: cmdline.Destination,
+				Category: argparse.Destination,
 				Usage:    "write the result to `FILE`, which must not be there yet",
 			},
 			&cli.BoolFlag{Name: "keep", Usage: "keep the copies and say where they are"},
@@ -78,7 +79,7 @@ func (e *env) rehearseCommand() *command {
 	}
 }
 
-func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	home, err := g.Home()
 	if err != nil {
 		return nil, err
@@ -94,11 +95,11 @@ func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*answer.
 	goal.OnProgress = e.progressCallback()
 	gcHeadroom.Store(96 << 20) // each operation leaves several whole states as garbage
 	result, err := goal.Rehearse(reason.WithOptionNames(ctx, reason.FlagNames), options)
-	if failed, is := errors.AsType[rehearsalsetup.ServerError](err); is {
+	if failed, is := errors.AsType[rehearsal.ServerError](err); is {
 		failed.Remedy = cmp.Or(remedyForRehearsalServer(options.Server, failed.Cause), failed.Remedy)
 	}
 	if result.Report == nil {
-		return cmp.Or(e.offerOtherRehearsal(err), e.heldRehearsalAnswer(hold.AsRefusal(err).Holds)), err
+		return cmp.Or(e.offerOtherRehearsal(err), e.heldRehearsalAnswer(failure.AsRefusal(err).Holds)), err
 	}
 	a, err := e.rehearsalAnswer(options, result, err)
 	if err != nil {
@@ -109,12 +110,12 @@ func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*answer.
 }
 
 // heldRehearsalAnswer shows the holds for which a rehearsal was refused. It returns nil if there are none.
-func (e *env) heldRehearsalAnswer(holds []hold.Hold) *answer.Answer {
+func (e *env) heldRehearsalAnswer(holds []hold.Hold) *output.Answer {
 	if len(holds) == 0 {
 		return nil
 	}
-	a := &answer.Answer{Tables: []screen.Table{rehearsalHolds(holds)}}
-	a.SetNext(answer.NextStep{Argv: e.retry().Argv(), Need: advice.ForHolds(holds)})
+	a := &output.Answer{Tables: []screen.Table{rehearsalHolds(holds)}}
+	a.SetNext(output.NextStep{Argv: e.retry().Argv(), Need: advice.ForHolds(holds)})
 	return a
 }
 
@@ -123,11 +124,11 @@ func (e *env) rehearsalAnswer(
 	options migrate.RehearsalOptions,
 	result migrate.RehearsalResult,
 	err error,
-) (*answer.Answer, error) {
+) (*output.Answer, error) {
 	report, out := result.Report, options.Output
-	passed := wording.RehearsalPassed(report.Environment.LoopX)
-	a := &answer.Answer{
-		Status:   answer.Done,
+	passed := render.RehearsalPassed(report.Environment.LoopX)
+	a := &output.Answer{
+		Status:   output.Done,
 		Sentence: passed + ": every arm did the same, and the rollback is verified. The source was not changed.",
 	}
 	e.outcome.Rehearsal = report
@@ -142,17 +143,17 @@ func (e *env) rehearsalAnswer(
 	}[report.Result]
 	a.Tables = []screen.Table{rehearsalSummary(report, e.details)}
 	if e.details {
-		a.Show(view.Rehearsal(report)...)
+		a.Show(render.Rehearsal(report)...)
 	}
 	verdicts := []string{"rehearsal_failed", "rehearsal_incomplete"}
-	if err != nil && !slices.Contains(verdicts, hold.AsRefusal(err).Reason) {
+	if err != nil && !slices.Contains(verdicts, failure.AsRefusal(err).Reason) {
 		return a, err // the result could not be written
 	}
 	// On the terminal only: facts carry no path.
 	paths := screen.Pairs("", "Note", result.Warning, "Copies", result.Copies)
 	a.Tables[0].Rows = append(a.Tables[0].Rows, paths.Rows...)
 	defer e.showReportCommand(a, out) // below the tables that follow
-	if strict, is := errors.AsType[failures.GapError](err); is {
+	if strict, is := errors.AsType[findings.GapError](err); is {
 		e.showGaps(a, options, strict)
 		return a, err
 	}
@@ -160,23 +161,23 @@ func (e *env) rehearsalAnswer(
 		return a, nil
 	}
 	if report.Result == evidence.Incomplete {
-		return a, e.adviseAfterIncompleteRehearsal(a, options, report, hold.AsRefusal(err))
+		return a, e.adviseAfterIncompleteRehearsal(a, options, report, failure.AsRefusal(err))
 	}
-	if diff := failures.Diff(report); diff != "" {
-		a.Show(wording.FirstDifference(diff))
+	if diff := findings.Diff(report); diff != "" {
+		a.Show(render.FirstDifference(diff))
 	}
 	a.Show(rehearsalHolds(report.Holds))
 	return a, err
 }
 
 // showReportCommand shows the command that turns a result file into a page, unless out is empty.
-func (e *env) showReportCommand(a *answer.Answer, out string) {
+func (e *env) showReportCommand(a *output.Answer, out string) {
 	if out == "" {
 		return
 	}
 	extension := filepath.Ext(out)
 	if slices.Contains([]string{".html", ".htm"}, strings.ToLower(extension)) {
-		a.Show(screen.Pairs("", screen.WarningLabel, "--out has written JSON, not HTML; report makes a page from it"))
+		a.Show(screen.Pairs("", human.WarningLabel, "--out has written JSON, not HTML; report makes a page from it"))
 	}
 	folder := strings.TrimSuffix(out, extension) + "-report"
 	report := cmdline.New("report", cmdline.Separate("rehearsal", out), cmdline.Separate("to", folder))
@@ -186,7 +187,7 @@ func (e *env) showReportCommand(a *answer.Answer, out string) {
 }
 
 // suggestRehearsedMove adds the move that a passed rehearsal has tested to its answer.
-func suggestRehearsedMove(a *answer.Answer, g globals, options migrate.RehearsalOptions, report *evidence.Rehearsal) {
+func suggestRehearsedMove(a *output.Answer, g globals, options migrate.RehearsalOptions, report *evidence.Rehearsal) {
 	if staysInPostgreSQL(report.Plan.SourceKind, options.Arms) {
 		a.Headline += " It is already in PostgreSQL."
 		return
@@ -196,10 +197,10 @@ func suggestRehearsedMove(a *answer.Answer, g globals, options migrate.Rehearsal
 
 // adviseAfterIncompleteRehearsal adds the retry to the answer, if a remedy is known. It returns the refusal.
 func (e *env) adviseAfterIncompleteRehearsal(
-	a *answer.Answer,
+	a *output.Answer,
 	options migrate.RehearsalOptions,
 	report *evidence.Rehearsal,
-	refusal *hold.Refusal,
+	refusal *failure.Refusal,
 ) error {
 	remedy := remedyForIncompleteRehearsal(report, options.Server)
 	if len(report.Holds) > 0 {
@@ -216,15 +217,15 @@ func (e *env) adviseAfterIncompleteRehearsal(
 	return refusal
 }
 
-func (e *env) offerToRehearseAgain(a *answer.Answer, options migrate.RehearsalOptions, remedy string) {
+func (e *env) offerToRehearseAgain(a *output.Answer, options migrate.RehearsalOptions, remedy string) {
 	if options.Output != "" {
 		remedy += ", and move the result file away"
 	}
-	a.SetNext(answer.NextStep{Argv: e.retry().Argv(), Need: remedy})
+	a.SetNext(output.NextStep{Argv: e.retry().Argv(), Need: remedy})
 }
 
 // showGaps turns the answer of a passed rehearsal into that of --strict. The result stays as it is.
-func (e *env) showGaps(a *answer.Answer, options migrate.RehearsalOptions, strict failures.GapError) {
+func (e *env) showGaps(a *output.Answer, options migrate.RehearsalOptions, strict findings.GapError) {
 	a.Headline = "The rehearsal is incomplete."
 	a.Fact("unchecked", strict.Gaps)
 	if len(strict.Gaps) > 1 {
@@ -242,19 +243,19 @@ func staysInPostgreSQL(source authority.Kind, named []authority.Kind) bool {
 // rehearsedCutoverCommand returns the cutover command that a passed rehearsal has tested. Of several targets it
 // chooses the last: PostgreSQL, or else SQLite. It returns none for a move from SQLite to a journal, which is
 // rehearsed by default only because it is the one other local store.
-func rehearsedCutoverCommand(report *evidence.Rehearsal, out, server string) []answer.NextStep {
+func rehearsedCutoverCommand(report *evidence.Rehearsal, out, server string) []output.NextStep {
 	target := report.Plan.Targets[len(report.Plan.Targets)-1]
 	if report.Plan.SourceKind == authority.KindSQLite && target == authority.KindFile {
 		return nil
 	}
-	step, to := answer.NextStep{Ends: string(target)}, string(target)+":"
+	step, to := output.NextStep{Ends: string(target)}, string(target)+":"
 	if target == authority.KindPostgreSQL {
 		to = cmp.Or(server, "postgres://HOST/DATABASE")
 		if server == "" {
 			step.Need = "put your server's URL in place of the example"
 		}
 	}
-	move := cmdline.New(cutover.CommandCutover, cmdline.Separate("to", to)).With(cmdline.Each("rehearsal", out)...)
+	move := cmdline.New(request.CommandCutover, cmdline.Separate("to", to)).With(cmdline.Each("rehearsal", out)...)
 	step.Argv = move.Argv()
-	return []answer.NextStep{step}
+	return []output.NextStep{step}
 }

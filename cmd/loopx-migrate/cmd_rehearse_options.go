@@ -9,13 +9,12 @@ import (
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/verify/rehearsalsetup"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // readRehearsalOptions reads the flags of rehearse.
@@ -52,8 +51,8 @@ func (e *env) readRehearsalOptions(c *cli.Context, g globals) (o migrate.Rehears
 
 // writerProbesOfCopy returns the simulated writers for a copy, even if --loopx names a LoopX.
 func (e *env) writerProbesOfCopy(flow *cutover.Flow) cutover.Probes {
-	ofCopy := globals{Choice: goals.Choice{GoalID: flow.Place.GoalID()}, postgres: flow.Server}
-	return e.writerProbes(ofCopy, goals.Home{Place: flow.Place, Registration: flow.Registration})
+	ofCopy := globals{Choice: locate.Choice{GoalID: flow.Place.GoalID()}, postgres: flow.Server}
+	return e.writerProbes(ofCopy, locate.Home{Place: flow.Place, Registration: flow.Registration})
 }
 
 // checkProductionURLs refuses a password in --production, which the API would take.
@@ -72,14 +71,14 @@ func checkProductionURLs(places []string) error {
 // parseArms parses --arms. NoKV is given as nokv:WORKBENCH, as in a store's URL.
 func parseArms(text, nokvConfig string) (arms []authority.Kind, nokv *rehearsal.Workbench, err error) {
 	for name := range strings.SplitSeq(text, ",") {
-		if at, err := store.Parse(strings.TrimSpace(name)); err == nil && at.Workbench != "" {
+		if at, err := stores.Parse(strings.TrimSpace(name)); err == nil && at.Workbench != "" {
 			if nokvConfig == "" {
 				return nil, nil, usageError("server_required", "an arm of NoKV needs --nokv-config FILE, which says how NoKV is reached")
 			}
 			arms, nokv = append(arms, at.Kind), &rehearsal.Workbench{Name: at.Workbench, Config: nokvConfig}
 			continue
 		}
-		kind, err := rehearsalsetup.ParseArm(strings.TrimSpace(name), reason.FlagNames)
+		kind, err := rehearsal.ParseArm(strings.TrimSpace(name), reason.FlagNames)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -9,17 +9,17 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
-	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
-	"github.com/loopx-project/loopx-migrate/internal/verify/rehearsalsetup"
+	"github.com/loopx-project/loopx-migrate/internal/store/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/rehearsal"
 )
 
 // remedyForIncompleteRehearsal returns what lets the same command pass, or "" if that is not known. server is the value
@@ -41,13 +41,13 @@ func remedyForIncompleteRehearsal(report *evidence.Rehearsal, server string) str
 // remedyForFailedPhase returns the remedy for a failed phase, or "". Most of the usual remedies would send the user to
 // repair a disposable copy.
 func remedyForFailedPhase(phase evidence.Phase, server string) string {
-	if failures.OfSource(phase) {
+	if findings.OfSource(phase) {
 		return "stop the agents, or wait until they change no Todo or lease"
 	}
 	if cause := diagnosis.Of(phase.Err); server != "" && cause.Condition != "" {
 		return remedyForRehearsalServer(server, cause)
 	}
-	switch refusal := hold.AsRefusal(phase.Err); refusal.Reason {
+	switch refusal := failure.AsRefusal(phase.Err); refusal.Reason {
 	case "no_space":
 		return "free space in the folder of the copies, or choose another with `--work-dir`"
 	case "stall_too_long", "stall_exceeded":
@@ -71,10 +71,10 @@ func remedyForRehearsalServer(url string, cause diagnosis.Cause) string {
 }
 
 // offerOtherRehearsal returns the next step for a rehearsal that cannot pass as it was typed, and otherwise nil.
-func (e *env) offerOtherRehearsal(err error) *answer.Answer {
-	a := &answer.Answer{}
-	unusable, isUnusable := errors.AsType[rehearsalsetup.UnusableArmError](err)
-	strict, isStrict := errors.AsType[failures.GapError](err)
+func (e *env) offerOtherRehearsal(err error) *output.Answer {
+	a := &output.Answer{}
+	unusable, isUnusable := errors.AsType[rehearsal.UnusableArmError](err)
+	strict, isStrict := errors.AsType[findings.GapError](err)
 	switch {
 	case isStrict:
 		a.Fact("unchecked", strict.Gaps)
@@ -84,20 +84,20 @@ func (e *env) offerOtherRehearsal(err error) *answer.Answer {
 		case evidence.UncheckedLoopX:
 			e.typed = e.typed.Without("no-loopx-check")
 		}
-		a.SetNext(answer.NextStep{Argv: e.retry().Argv(), Need: strict.Remedy})
+		a.SetNext(output.NextStep{Argv: e.retry().Argv(), Need: strict.Remedy})
 	case isUnusable && len(unusable.Instead) > 0:
 		var names []string
 		for _, kind := range unusable.Instead {
 			names = append(names, string(kind))
 		}
 		argv := e.retry().Without("arms").With(cmdline.Attached("arms", strings.Join(names, ","))).Argv()
-		a.SetNext(answer.NextStep{Argv: argv, Need: unusable.Remedy})
+		a.SetNext(output.NextStep{Argv: argv, Need: unusable.Remedy})
 	case isUnusable:
-		a.SetNext(answer.NextStep{Argv: e.retry().Argv(), Need: unusable.Remedy})
-	case hold.AsRefusal(err).Reason == "private_server_failed":
+		a.SetNext(output.NextStep{Argv: e.retry().Argv(), Need: unusable.Remedy})
+	case failure.AsRefusal(err).Reason == "private_server_failed":
 		const need = "prepare a disposable database with `pg install`, and put its URL in place of the example"
 		withServer := e.retry().With(cmdline.Attached("server", "postgres://HOST/DATABASE"))
-		a.SetNext(answer.NextStep{Argv: withServer.Argv(), Need: need})
+		a.SetNext(output.NextStep{Argv: withServer.Argv(), Need: need})
 	default:
 		return nil
 	}
@@ -106,13 +106,13 @@ func (e *env) offerOtherRehearsal(err error) *answer.Answer {
 
 // rehearseUnlessFrozen runs rehearse, and leads from a frozen Goal to a rehearsal. Nobody has asked for abort, so that
 // step has a prerequisite.
-func (e *env) rehearseUnlessFrozen(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) rehearseUnlessFrozen(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	a, err := e.rehearse(ctx, c, g)
-	if err == nil || hold.AsRefusal(err).Reason != "migration_frozen" {
+	if err == nil || failure.AsRefusal(err).Reason != "migration_frozen" {
 		return a, err
 	}
 	const need = "decide to rehearse first rather than finish the move"
-	a = cmp.Or(a, &answer.Answer{})
-	a.SetNext(answer.NextStep{Argv: []string{cutover.CommandAbort}, Need: need}, e.retryAfterPreviousStep())
+	a = cmp.Or(a, &output.Answer{})
+	a.SetNext(output.NextStep{Argv: []string{request.CommandAbort}, Need: need}, e.retryAfterPreviousStep())
 	return a, err
 }

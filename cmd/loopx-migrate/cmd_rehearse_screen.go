@@ -8,17 +8,17 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/format/notchecked"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
-	"github.com/loopx-project/loopx-migrate/internal/stores/serverformat"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 	"github.com/loopx-project/loopx-migrate/parity"
-	"github.com/loopx-project/loopx-migrate/view"
 )
 
 // The labels of the rows that the demo leaves out.
@@ -33,7 +33,7 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	var t screen.Table
 	add := func(label, text string) { t.Rows = append(t.Rows, screen.Pairs("", label, text).Rows...) }
 	const mostCauses = 2
-	causes := failures.Causes(r)
+	causes := findings.Causes(r)
 	for i, c := range causes {
 		if i == mostCauses && !details {
 			add("Differences", fmt.Sprintf("%d more, of other causes (--details)", len(causes)-i))
@@ -46,25 +46,25 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 	}
 	for _, p := range r.Phases {
 		switch {
-		case failures.OfSource(p):
-			add("Source", failures.OfPhase(r, p))
+		case findings.OfSource(p):
+			add("Source", findings.OfPhase(r, p))
 		case p.Failed:
 			add("Failed", p.Name+" of arm "+storename.ForPeople(p.Arm))
-			add("  error", failures.OfPhase(r, p))
+			add("  error", findings.OfPhase(r, p))
 		}
 	}
-	listChanges := failures.SummarizeChanges
+	listChanges := findings.SummarizeChanges
 	if details {
-		listChanges = failures.ListChanges
+		listChanges = findings.ListChanges
 	}
 	for _, change := range listChanges(r) {
-		add(failures.ChangeLabel(r.Plan.SourceKind), change)
+		add(findings.ChangeLabel(r.Plan.SourceKind), change)
 	}
-	for _, policy := range failures.ListChangedPolicies(r) {
+	for _, policy := range findings.ListChangedPolicies(r) {
 		add("Policy", policy)
 	}
 	for _, arm := range r.Arms {
-		add(wording.Store(arm.Kind), armSummary(r, arm))
+		add(render.StoreName(arm.Kind), armSummary(r, arm))
 	}
 	add("Workload", summarizeWorkload(r, details))
 	t.Rows = append(t.Rows, refusedOperations(r.Refused, details).Rows...)
@@ -72,12 +72,12 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 		t.Rows = append(t.Rows, parityTable(r).Rows...)
 	}
 	if details {
-		add("Refusals", failures.DescribeProbes(r))
+		add("Refusals", findings.DescribeProbes(r))
 	} else {
-		add("Refusals", failures.SummarizeProbes(r))
+		add("Refusals", findings.SummarizeProbes(r))
 	}
 	add("Checks", summarizePassedChecks(r))
-	weaknesses, inAdapter := failures.KnownWeaknesses(r)
+	weaknesses, inAdapter := findings.KnownWeaknesses(r)
 	if details {
 		weaknesses = append(weaknesses, inAdapter...)
 	}
@@ -94,13 +94,13 @@ func rehearsalSummary(r *evidence.Rehearsal, details bool) screen.Table {
 func summarizeWorkload(r *evidence.Rehearsal, details bool) string {
 	w := r.Workload
 	if details || w.Outcomes == nil || r.Result != evidence.Passed || len(r.Refused) > 0 {
-		return failures.WorkloadOutcomes(w)
+		return findings.WorkloadOutcomes(w)
 	}
 	var total uint64
 	for _, n := range w.Operations {
 		total += n
 	}
-	return fmt.Sprintf("%s, %d of which changed the copies", screen.Count(total, "operation"), w.Outcomes.Applied)
+	return fmt.Sprintf("%s, %d of which changed the copies", human.Count(total, "operation"), w.Outcomes.Applied)
 }
 
 // summarizeUnchecked has the rows for what a rehearsal left out.
@@ -113,16 +113,16 @@ func summarizeUnchecked(r *evidence.Rehearsal) (t screen.Table) {
 		case n.What == notchecked.TargetFormat:
 			t.Add("Format", n.Why)
 		case notchecked.IsUnfinishedArchive(n.What):
-			t.Add(screen.WarningLabel, n.Why)
+			t.Add(human.WarningLabel, n.Why)
 		case n.Kind == evidence.UncheckedCommand && n.Required && r.Result == evidence.Passed:
 			refused = append(refused, n.Command)
 		}
 	}
 	if len(refused) > 0 {
-		t.Add(screen.WarningLabel,
+		t.Add(human.WarningLabel,
 			"these commands of LoopX could not be checked, and --details says why: "+joinFirstDistinct(refused))
 	}
-	omissions := failures.ListOmissions(r)
+	omissions := findings.ListOmissions(r)
 	lists := screen.Pairs("",
 		"Resolve first", joinTitles(omissions.ResolveFirst),
 		acceptLaterLabel, joinTitles(omissions.AcceptLater),
@@ -132,15 +132,15 @@ func summarizeUnchecked(r *evidence.Rehearsal) (t screen.Table) {
 }
 
 // nameParticularOmissions names what only this rehearsal has left out, and counts what most do.
-func nameParticularOmissions(all []failures.Omission) string {
+func nameParticularOmissions(all []findings.Omission) string {
 	const mostTitles = 5
 	var parts []string
 	var values, usual uint64
 	for _, o := range all {
 		switch o.Weight {
-		case failures.Usual:
+		case findings.Usual:
 			usual++
-		case failures.OfValue:
+		case findings.OfValue:
 			values++
 		default:
 			parts = append(parts, o.Title)
@@ -150,18 +150,18 @@ func nameParticularOmissions(all []failures.Omission) string {
 		return joinTitles(all)
 	}
 	if more := len(parts) - mostTitles; more > 0 {
-		parts = append(parts[:mostTitles], screen.Count(more, "more item"))
+		parts = append(parts[:mostTitles], human.Count(more, "more item"))
 	}
 	if values > 0 {
-		parts = append(parts, screen.Count(values, "value")+" collapsed or omitted in Markdown")
+		parts = append(parts, human.Count(values, "value")+" collapsed or omitted in Markdown")
 	}
 	if usual > 0 {
-		parts = append(parts, screen.Count(usual, "minor check"))
+		parts = append(parts, human.Count(usual, "minor check"))
 	}
 	return strings.Join(parts, "; ") + " (--details)"
 }
 
-func joinTitles(omissions []failures.Omission) string {
+func joinTitles(omissions []findings.Omission) string {
 	var titles []string
 	for _, o := range omissions {
 		titles = append(titles, o.Title)
@@ -197,7 +197,7 @@ func refusedOperations(all []evidence.RefusedOperation, details bool) (t screen.
 	for _, o := range all {
 		for _, field := range o.UnknownFields {
 			if !isNamed[field] {
-				t.Add(screen.WarningLabel, fmt.Sprintf(warning, o.Line, field))
+				t.Add(human.WarningLabel, fmt.Sprintf(warning, o.Line, field))
 			}
 			isNamed[field] = true
 		}
@@ -206,7 +206,7 @@ func refusedOperations(all []evidence.RefusedOperation, details bool) (t screen.
 }
 
 func rehearsalHolds(holds []hold.Hold) screen.Table {
-	return view.Kinds("Holds that stop the rehearsal", holds)
+	return render.Kinds("Holds that stop the rehearsal", holds)
 }
 
 // noteworthyExceptions lists the excused differences in LoopX's answers, without those that most rehearsals have.
@@ -237,7 +237,7 @@ func parityTable(r *evidence.Rehearsal) screen.Table {
 			})
 		}
 	}
-	return wording.Parity(nil, checks)
+	return render.ParitySummary(nil, checks)
 }
 
 // summarizePassedChecks counts the checks that passed, by the program that made them.
@@ -260,7 +260,7 @@ func summarizePassedChecks(r *evidence.Rehearsal) string {
 
 func armSummary(r *evidence.Rehearsal, arm evidence.RehearsedArm) string {
 	var parts []string
-	switch rendering := failures.DescribeRendering(r, arm); {
+	switch rendering := findings.DescribeRendering(r, arm); {
 	case rendering != "":
 		parts = append(parts, rendering, "for comparison")
 	case arm.Kind == r.Plan.SourceKind && !slices.Contains(r.Plan.Targets, arm.Kind):
@@ -268,19 +268,19 @@ func armSummary(r *evidence.Rehearsal, arm evidence.RehearsedArm) string {
 	case arm.Added:
 		parts = append(parts, "added to compare receipts and scans")
 	case arm.Transactions > 0:
-		parts = append(parts, screen.Count(arm.Transactions, "commit"))
+		parts = append(parts, human.Count(arm.Transactions, "commit"))
 	}
 	if arm.Kind == authority.KindPostgreSQL && arm.Format != "" {
-		parts = append(parts, "format "+serverformat.Name(arm.Format))
+		parts = append(parts, "format "+storeops.FormatName(arm.Format))
 	}
 	for _, s := range r.Stalls {
 		if s.Arm == arm.Name && s.Phase != "rollback" && !arm.Added {
-			parts = append(parts, "downtime "+screen.Duration(time.Duration(s.DurationMillis)*time.Millisecond))
+			parts = append(parts, "downtime "+human.Duration(time.Duration(s.DurationMillis)*time.Millisecond))
 		}
 	}
 	for _, rollback := range r.WayBack {
 		if rollback.Arm == arm.Name {
-			parts = append(parts, "rollback "+failures.OfRollback(rollback))
+			parts = append(parts, "rollback "+findings.OfRollback(rollback))
 		}
 	}
 	return strings.Join(parts, ", ")

@@ -12,13 +12,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 func TestPassedRehearsalLeadsToItsCutover_Slow(t *testing.T) {
@@ -94,7 +94,7 @@ func TestRehearsalSummaryNamesWhatIsParticularAndCountsTheRest(t *testing.T) {
 		for _, what := range entries {
 			report.NotChecked = append(report.NotChecked, evidence.NotChecked{What: what})
 		}
-		assert.Equal(t, want, nameParticularOmissions(failures.ListOmissions(report).NotChecked))
+		assert.Equal(t, want, nameParticularOmissions(findings.ListOmissions(report).NotChecked))
 	}
 }
 
@@ -177,7 +177,7 @@ func TestRehearsalWithoutACommitSaysWhyAndOpensNoGate(t *testing.T) {
 func TestRemedyOfAnIncompleteRehearsalFitsItsCause(t *testing.T) {
 	t.Parallel()
 	failed := func(arm, reason string) evidence.Phase {
-		return evidence.Phase{Arm: arm, Failed: true, Err: hold.Refuse(hold.KindRefused, reason, "it failed")}
+		return evidence.Phase{Arm: arm, Failed: true, Err: failure.Refuse(failure.KindRefused, reason, "it failed")}
 	}
 	for want, phase := range map[string]evidence.Phase{
 		"stop the agents": failed("source", "source_busy"),

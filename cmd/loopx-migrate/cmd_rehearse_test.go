@@ -12,15 +12,15 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgserver"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/witness"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/parity"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/witness"
 )
 
 func TestRehearsalRefusesAtOnceAnArmThatLoopXCannotOpen(t *testing.T) {
@@ -224,25 +224,25 @@ func TestRehearsePointedAtProduction(t *testing.T) {
 // The witness and the import name the same projection of legacy files.
 func TestTheWitnessComparesThroughTheDeclaredProjection(t *testing.T) {
 	t.Parallel()
-	if witness.FilesProjection != legacy.CompatibleName {
-		t.Errorf("%s and %s", witness.FilesProjection, legacy.CompatibleName)
+	if witness.FilesProjection != markdown.CompatibleName {
+		t.Errorf("%s and %s", witness.FilesProjection, markdown.CompatibleName)
 	}
 }
 
 // forgetful is SQLite that acknowledges one operation without committing it.
-type forgetful struct{ side.Drivers }
+type forgetful struct{ driver.Drivers }
 
 type forgets struct {
-	side.History
-	side.Fencer
+	authority.History
+	driver.Fencer
 }
 
-func (s forgetful) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+func (s forgetful) Open(ctx context.Context, ref driver.Ref) (authority.History, error) {
 	store, err := s.Drivers.Open(ctx, ref)
-	if err != nil || ref.Kind != authority.KindSQLite || ref.Access != side.AccessWrite {
+	if err != nil || ref.Kind != authority.KindSQLite || ref.Access != driver.AccessWrite {
 		return store, err
 	}
-	return forgets{store, store.(side.Fencer)}, nil
+	return forgets{store, store.(driver.Fencer)}, nil
 }
 
 func (s forgets) Commit(ctx context.Context, r authority.CommitRequest) (authority.Applied, error) {

@@ -7,20 +7,20 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/evidence/page"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/build"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/report"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/verify/checklist"
-	"github.com/loopx-project/loopx-migrate/internal/verify/failures"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/page"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/store/sqlitestore"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
-	"github.com/loopx-project/loopx-migrate/report"
-	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 
 func (e *env) reportCommand() *command {
@@ -32,7 +32,7 @@ func (e *env) reportCommand() *command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{
 				Name:     "to",
-				Category: cmdline.Destination,
+				Category: argparse.Destination,
 				Usage:    "the `DIR` of the bundle",
 			},
 			&cli.StringFlag{Name: "rehearsal", Usage: "the result `FILE` that a rehearsal wrote"},
@@ -46,7 +46,7 @@ func (e *env) reportCommand() *command {
 	}
 }
 
-func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	dir := c.String("to")
 	if dir == "" {
 		return nil, usageError("target_required", "report needs --to DIR, a folder that is empty or not there")
@@ -74,7 +74,7 @@ func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.An
 		return nil, err
 	}
 	verify := cmdline.New("evidence verify", cmdline.Separate("seal", index.Seal.String())).WithArgument(dir)
-	a := &answer.Answer{Status: answer.Done, Next: verify.Argv()}
+	a := &output.Answer{Status: output.Done, Next: verify.Argv()}
 	leadWith(a, "Wrote and verified the evidence of "+index.GoalID+". Keep the seal below elsewhere.")
 	a.Fact("files", len(index.Entries)+1, "seal", index.Seal)
 	if items := written.Checklist.Items; len(items) > 0 {
@@ -86,14 +86,14 @@ func (e *env) report(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	}
 	r := written.Rehearsal
 	if r != nil {
-		for _, change := range failures.SummarizeChanges(r) {
-			t.Add(failures.ChangeLabel(r.Plan.SourceKind), change)
+		for _, change := range findings.SummarizeChanges(r) {
+			t.Add(findings.ChangeLabel(r.Plan.SourceKind), change)
 		}
 	}
 	isPromoted := written.Manifest != nil && written.Manifest.Promotion != nil
 	switch {
 	case r == nil || isPromoted || bundle.Qualification+bundle.Soak != "":
-		t.Rows = append(t.Rows, checklist.Summarize(written.Checklist.Items)...)
+		t.Rows = append(t.Rows, report.SummarizeChecklist(written.Checklist.Items)...)
 	case r.Environment.LoopX == "": // the summary would call missing what no promotion has needed yet
 		t.Add("Rehearsal", string(r.Result)+" without LoopX")
 	default:
@@ -118,13 +118,13 @@ func isRehearsedGoalElsewhere(c *cli.Context, g globals, found *cutover.Flow, er
 	case found != nil:
 		return found.Place.GoalID() != rehearsed.GoalID
 	}
-	notFound := []string{goals.GoalOpen, goals.RootOpen, goals.RegistryOpen, "goal_not_registered"}
-	return slices.Contains(notFound, hold.AsRefusal(errOpen).Reason)
+	notFound := []string{locate.GoalOpen, locate.RootOpen, locate.RegistryOpen, "goal_not_registered"}
+	return slices.Contains(notFound, failure.AsRefusal(errOpen).Reason)
 }
 
 // buildEnvironment describes this build and the machine that it runs on, for evidence.
 func buildEnvironment() evidence.Environment {
-	here := build.Environment()
+	here := evidence.CurrentEnvironment()
 	here.SQLite = sqlitestore.Version().Version
 	return here
 }
@@ -132,16 +132,16 @@ func buildEnvironment() evidence.Environment {
 // showPreviewedEvidence adds a promotion's evidence to the JSON of its preview, and with --details to its screen.
 func (e *env) showPreviewedEvidence(
 	ctx context.Context,
-	a *answer.Answer,
+	a *output.Answer,
 	flow *cutover.Flow,
-	r cutover.Request,
+	r request.Request,
 	result cutover.Result,
 ) {
-	items := checklist.ForPreview(ctx, flow, r, result)
+	items := report.ChecklistForPreview(ctx, flow, r, result)
 	if len(items) > 0 {
 		a.Fact("evidence", items)
 	}
 	if e.details {
-		a.Show(checklist.Table(items))
+		a.Show(report.ChecklistTable(items))
 	}
 }

@@ -10,18 +10,19 @@ import (
 	"github.com/urfave/cli/v2"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
-	"github.com/loopx-project/loopx-migrate/internal/cli/request"
-	"github.com/loopx-project/loopx-migrate/internal/goal/health"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/engine/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/goal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/status/health"
+	"github.com/loopx-project/loopx-migrate/internal/status/states"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // backupScheme is the prefix that names a backup in place of a store's URL.
@@ -56,7 +57,7 @@ func (e *env) restoreCommand() *command {
 	}
 }
 
-func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r request.Request) (*output.Answer, error) {
 	var err error
 	if r.Backup = backupArgument(c); hasBackupsOrCopies(r.Backup) {
 		if r.Backup, err = e.chooseFileInFolder(ctx, g, r.Backup); err != nil {
@@ -71,7 +72,7 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 	id := goal.Found.GoalID
 	e.goal, e.globals.GoalID = e.configureGoal(g, goal), id
 	snapshot, _ := e.goal.Flow.Folder.Load() // the restore reports an unreadable manifest
-	e.outcome.Server = side.LocateInServer(e.goal.Flow.Goal(), snapshot.Manifest)
+	e.outcome.Server = storeops.LocateInServer(e.goal.Flow.Goal(), snapshot.Manifest)
 	result, err := e.goal.Run(ctx, r)
 	err = e.adviseFileOfMeantGoal(ctx, g, r.Backup, id, err)
 	others := transfer.OtherVersions(result.Facts)
@@ -80,14 +81,14 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 	e.abridgeRestore(a, result.Plan)
 	showDatabaseToGiveUp(a, e.goal.Flow, e.outcome.Server, result.Plan)
 	if err == nil && needsOnlyNewAddress(result) {
-		e.adviseNewAddress(a, &cutover.Status{}, e.goal.Flow.Server)
+		e.adviseNewAddress(a, &health.Status{}, e.goal.Flow.Server)
 	}
 	if err != nil {
 		e.outcome.BetterFile = findOtherFile(result.Next, r.Backup)
 	}
 	if len(others) > 0 {
 		file, _ := backup.Abs(r.Backup) // cannot fail: the restore has resolved the same path
-		take := request.Spell(cutover.Request{
+		take := request.Spell(request.Request{
 			Command: migrate.Restore,
 			Backup:  file,
 			Take:    others,
@@ -99,7 +100,7 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 		e.warnOfWorkThatNoBackupHas(ctx, g, a, goal.Found)
 	}
 	switch {
-	case a.Status != answer.Done:
+	case a.Status != output.Done:
 	case transfer.CaughtUpServer(result):
 		a.Sentence = "Restored the file's later commits of " + id + " to PostgreSQL, and read them back."
 	case transfer.ReplacedNoPart(result):
@@ -117,7 +118,7 @@ func (e *env) restore(ctx context.Context, c *cli.Context, g globals, r cutover.
 }
 
 // abridgeRestore names the new store in the title of a restore that makes one, in place of a list of the other parts.
-func (e *env) abridgeRestore(a *answer.Answer, p *cutover.Plan) {
+func (e *env) abridgeRestore(a *output.Answer, p *cutover.Plan) {
 	if p != nil && p.Summary.Commits > 0 && p.Target.Kind == authority.KindSQLite && !e.details {
 		a.Tables[0].Title += ": backup -> SQLite"
 		omitRows(a, "Restores")
@@ -126,7 +127,7 @@ func (e *env) abridgeRestore(a *answer.Answer, p *cutover.Plan) {
 }
 
 // warnOfWorkThatNoBackupHas examines the Goal with its registry entry. The restore's own status lacks the state file.
-func (e *env) warnOfWorkThatNoBackupHas(ctx context.Context, g globals, a *answer.Answer, at goals.Choice) {
+func (e *env) warnOfWorkThatNoBackupHas(ctx context.Context, g globals, a *output.Answer, at locate.Choice) {
 	home, err := at.Home()
 	if err != nil {
 		return // without an entry, there is no state file to compare
@@ -144,7 +145,7 @@ func (e *env) warnOfWorkThatNoBackupHas(ctx context.Context, g globals, a *answe
 }
 
 // findOtherFile returns the file, other than the one that was tried, which one of the steps restores, or "".
-func findOtherFile(steps []cutover.NextStep, tried string) string {
+func findOtherFile(steps []states.NextStep, tried string) string {
 	tried, _ = backup.Abs(tried) // cannot fail: the restore has resolved the same path
 	for _, step := range steps {
 		if step.Do.Command == migrate.Restore && filepath.IsAbs(step.Do.Backup) && step.Do.Backup != tried {
@@ -169,7 +170,7 @@ func backupArgument(c *cli.Context) string {
 }
 
 // suggestFolderOfBackups corrects a restore or verify whose pattern has matched several backups of one folder.
-func (e *env) suggestFolderOfBackups(mistake *cmdline.Error, args []string) {
+func (e *env) suggestFolderOfBackups(mistake *argparse.Error, args []string) {
 	isBackup := func(arg string) bool { return strings.HasSuffix(arg, ".tar.gz") && pathname.Exists(arg) }
 	first := slices.IndexFunc(args, isBackup)
 	if mistake.Reason != "stray_argument" || first < 0 {
@@ -182,7 +183,7 @@ func (e *env) suggestFolderOfBackups(mistake *cmdline.Error, args []string) {
 	if !filepath.IsAbs(folder) && !strings.HasPrefix(folder, ".") { // it could be taken for a store or a flag
 		folder = "./" + folder
 	}
-	line, err := cmdline.Read(describeProgram(e.app()), slices.Concat(args[:first], []string{folder}, rest), nil)
+	line, err := argparse.Read(describeProgram(e.app()), slices.Concat(args[:first], []string{folder}, rest), nil)
 	if err != nil || !e.rootCommand().find(line.Words).TakesFolderOfBackups {
 		return
 	}
@@ -191,7 +192,7 @@ func (e *env) suggestFolderOfBackups(mistake *cmdline.Error, args []string) {
 	mistake.Meant = append(line.Without("yes").Argv(), folder) // the pattern may have excluded the newest
 }
 
-func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	if e.typed.Has("registry") {
 		return nil, usageError("flags_exclude", "--registry names one project, and restore --all looks for each Goal's own")
 	}
@@ -207,7 +208,7 @@ func (e *env) restoreAll(ctx context.Context, c *cli.Context, g globals) (*answe
 		return nil, err
 	}
 	if around.Home == "" {
-		return nil, usageError(goals.RootOpen, "restore --all looks for projects in the home folder, and there is none")
+		return nil, usageError(locate.RootOpen, "restore --all looks for projects in the home folder, and there is none")
 	}
 	path, err := backup.Abs(backupArgument(c))
 	if err != nil {

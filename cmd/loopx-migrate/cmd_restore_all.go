@@ -5,17 +5,17 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/engine/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 )
 
 // markGoalThatHasLeft keeps restore --all from reviving a Goal that was uninstalled here, was handed over, or is served
 // by another host. found are the Goals of this machine.
-func markGoalThatHasLeft(s *dialog.RestoreSource, found []discovery.Found, c goals.Choice, around fence.Surroundings) {
+func markGoalThatHasLeft(s *dialog.RestoreSource, found []discovery.Found, c locate.Choice, around fence.Surroundings) {
 	i := slices.IndexFunc(found, func(f discovery.Found) bool { return f.ID == s.GoalID && f.Set != nil && !f.IsOutside })
 	goal := discovery.Found{IsUninstalled: wasUninstalled(s, c, around)} // a Goal in Markdown files leaves no store
 	if i >= 0 && (found[i].Set.Choice.Registry != "" || found[i].ExplainAbsence() != "") {
@@ -36,7 +36,7 @@ func markGoalThatHasLeft(s *dialog.RestoreSource, found []discovery.Found, c goa
 }
 
 // wasUninstalled asks the machine's registry, and that of the project to which a backup would be restored.
-func wasUninstalled(s *dialog.RestoreSource, c goals.Choice, around fence.Surroundings) bool {
+func wasUninstalled(s *dialog.RestoreSource, c locate.Choice, around fence.Surroundings) bool {
 	root := pathname.Resolve(c.RuntimeRoot, around.Folder)
 	if root == "" {
 		root, _ = fence.DefaultRoot(around) // the restore refuses two default roots

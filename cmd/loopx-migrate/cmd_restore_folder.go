@@ -9,18 +9,18 @@ import (
 	"strings"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
-	"github.com/loopx-project/loopx-migrate/internal/records/copyrecord"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
-	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
+	"github.com/loopx-project/loopx-migrate/internal/engine/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/format/copyrecord"
+	"github.com/loopx-project/loopx-migrate/internal/goal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/status/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/store/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/store/login"
+	"github.com/loopx-project/loopx-migrate/internal/store/sqlitestore"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // hasBackupsOrCopies reports whether a path is a folder in which restore has to choose a file.
@@ -47,7 +47,7 @@ func (e *env) chooseGoalInFolder(ctx context.Context, g globals, folder string) 
 	if own := transfer.KeepGoalsOfProject(ids, g.Choice, around); len(own) == 1 {
 		return own[0], nil
 	}
-	return "", usageError(goals.GoalOpen,
+	return "", usageError(locate.GoalOpen,
 		"the folder has backups or copies of %d Goals; give --all, or choose one with --goal-id: %.2000s",
 		len(ids), strings.Join(ids, ", "))
 }
@@ -65,13 +65,13 @@ func (e *env) chooseFileInFolder(ctx context.Context, g globals, folder string) 
 	}
 	switch {
 	case newest.HandOver != "":
-		return "", hold.Refuse(hold.KindRefused, "backup_form", "the folder has Goal %s, but %s",
+		return "", failure.Refuse(failure.KindRefused, "backup_form", "the folder has Goal %s, but %s",
 			g.GoalID, backup.DescribeLaterHandOver(newest)).
 			WithRemedy("find out first whether the Goal is live on another machine")
 	case newest.Err != nil:
 		return "", newest.Err
 	case newest.Misdated != "":
-		return "", hold.Refuse(hold.KindRefused, "backup_form", "%s", describeMisdatedBackup(newest)).
+		return "", failure.Refuse(failure.KindRefused, "backup_form", "%s", describeMisdatedBackup(newest)).
 			WithRemedy("give the file that you want instead of the folder")
 	case newest.Path == "":
 		return explainGoalNotInFolder(ctx, folder, g.GoalID)
@@ -106,7 +106,7 @@ func explainGoalNotInFolder(ctx context.Context, folder, id string) (string, err
 	if err != nil {
 		return "", err
 	}
-	return "", hold.Refuse(hold.KindRefused, "backup_lacks_goal",
+	return "", failure.Refuse(failure.KindRefused, "backup_lacks_goal",
 		"the folder has no backup of a Goal %q, only of %.2000s", id,
 		strings.Join(slices.Insert(unread, 0, strings.Join(ids, ", ")), "; ")).
 		WithRemedy("give one of these ids as --goal-id, or use another folder")
@@ -115,7 +115,7 @@ func explainGoalNotInFolder(ctx context.Context, folder, id string) (string, err
 // adviseFileOfMeantGoal adds to the refusal of another Goal's file the one beside it that has the Goal which was named,
 // or which the project has. found is the file's Goal, or "" if that was not opened.
 func (e *env) adviseFileOfMeantGoal(ctx context.Context, g globals, file, found string, err error) error {
-	refusal, isRefusal := errors.AsType[*hold.Refusal](err)
+	refusal, isRefusal := errors.AsType[*failure.Refusal](err)
 	if !isRefusal || (refusal.Reason != "backup_lacks_goal" && refusal.Reason != "goal_exists") {
 		return err
 	}
@@ -130,7 +130,7 @@ func (e *env) adviseFileOfMeantGoal(ctx context.Context, g globals, file, found 
 	if errChoice != nil {
 		return err
 	}
-	return refusal.WithRemedy("if you meant " + g.GoalID + ", restore " + screen.Shell([]string{right}))
+	return refusal.WithRemedy("if you meant " + g.GoalID + ", restore " + cmdline.Shell([]string{right}))
 }
 
 // listGoalsInFolder returns the ids of the Goals that have a backup or a copy in a folder, and of those that have a
@@ -197,8 +197,8 @@ func findRestoreSources(
 
 // findOwnerOfCopies returns the Goal of this machine that has recorded one of the files, or else the only one with this
 // id, or nil.
-func findOwnerOfCopies(found []discovery.Found, id string, paths []string) *goals.Home {
-	var namesakes []goals.Home
+func findOwnerOfCopies(found []discovery.Found, id string, paths []string) *locate.Home {
+	var namesakes []locate.Home
 	for _, goal := range found {
 		if goal.Set == nil || goal.ID != id {
 			continue

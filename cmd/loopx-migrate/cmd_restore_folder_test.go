@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
 )
 
 func TestUnrecordedCopyGoesToNeitherOfTwoGoalsWithItsID(t *testing.T) {
@@ -16,7 +16,7 @@ func TestUnrecordedCopyGoesToNeitherOfTwoGoalsWithItsID(t *testing.T) {
 	var namesakes []discovery.Found
 	for range 2 {
 		root := t.TempDir()
-		set := &goals.Set{Choice: goals.Choice{RuntimeRoot: root}, Root: root, IDs: []string{"shop"}}
+		set := &locate.Set{Choice: locate.Choice{RuntimeRoot: root}, Root: root, IDs: []string{"shop"}}
 		namesakes = append(namesakes, discovery.Found{ID: "shop", Set: set})
 	}
 	copies := []string{filepath.Join(t.TempDir(), "shop.sqlite")}

@@ -15,13 +15,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/goal/testwriter"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/backuptest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/writer"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 func (h backupHome) put(path, text string) {
@@ -143,7 +143,7 @@ func TestGoingBackToABackupCanBeUndone_Slow(t *testing.T) {
 		h.RunCLI("export --to backup:../nightly --yes").OK(t)
 		place, err := authority.NewPlace(filepath.Join(h.Home, ".loopx"), "shop")
 		clitest.Must(t, err)
-		agent := writer.Writer{Place: place, Stores: store.Opener{}}
+		agent := testwriter.Writer{Place: place, Stores: stores.Opener{}}
 		_, err = agent.Write(t.Context(), "today")
 		clitest.Must(t, err)
 		h.RunCLI("restore ../nightly --all --yes").Want(t, 0, "skip").WantAbsent(t, "backup:history")

@@ -9,19 +9,22 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/engine/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/records"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/records"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/status/health"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -55,23 +58,23 @@ func (e *env) rollbackCommand() *command {
 	}
 }
 
-func (e *env) rollback(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) rollback(ctx context.Context, c *cli.Context, g globals, r request.Request) (*output.Answer, error) {
 	var since time.Time
 	if c.IsSet("since") {
 		var err error
 		if since, err = parseSince(c.String("since"), e.now()); err != nil {
-			return &answer.Answer{}, err
+			return &output.Answer{}, err
 		}
 	}
 	if err := e.checkMigratedSince(g, since); err != nil {
-		return &answer.Answer{}, err
+		return &output.Answer{}, err
 	}
 	a, err := e.runMigrationCommand(ctx, c, g, r)
 	if a == nil || r.Execute {
 		return a, err
 	}
 	if e.outcome.Result.Plan == nil {
-		refusal := hold.AsRefusal(err)
+		refusal := failure.AsRefusal(err)
 		if since.IsZero() && refusal.Reason == "wrong_phase" && refusal.Remedy != reason.NothingToDo {
 			e.offerExport(ctx, g, a)
 		}
@@ -79,7 +82,7 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, g globals, r cutover
 	}
 	// During the preview, another command's abort may have made an earlier migration current.
 	if err := e.checkMigratedSince(g, since); err != nil {
-		return &answer.Answer{}, err
+		return &output.Answer{}, err
 	}
 	isUndecidedLoss := func(h hold.Hold) bool { return h.Code == reason.ServerLost && !h.Accepted }
 	if slices.ContainsFunc(e.outcome.Plan().Holds, isUndecidedLoss) { // its steps would read like a loss in progress
@@ -94,7 +97,7 @@ func (e *env) rollback(ctx context.Context, c *cli.Context, g globals, r cutover
 
 // mayOfferExport reports whether a Goal is at rest in a store of this host, has a known state file, and has no fault
 // but a LoopX that is too old for that store.
-func mayOfferExport(ctx context.Context, flow *cutover.Flow, health *cutover.Health) bool {
+func mayOfferExport(ctx context.Context, flow *cutover.Flow, health *health.Health) bool {
 	if health == nil || flow.Registration.StateFile == "" {
 		return false
 	}
@@ -112,8 +115,8 @@ func mayOfferExport(ctx context.Context, flow *cutover.Flow, health *cutover.Hea
 
 // offerExport adds the preview of an export to a rollback that has nothing to undo. It is never the first step, which
 // a script may run.
-func (e *env) offerExport(ctx context.Context, g globals, a *answer.Answer) {
-	isExport := func(step answer.NextStep) bool { return step.Ends == string(authority.KindLegacy) }
+func (e *env) offerExport(ctx context.Context, g globals, a *output.Answer) {
+	isExport := func(step output.NextStep) bool { return step.Ends == string(authority.KindLegacy) }
 	if slices.ContainsFunc(a.Ways, isExport) {
 		return
 	}
@@ -121,8 +124,8 @@ func (e *env) offerExport(ctx context.Context, g globals, a *answer.Answer) {
 	if err != nil || len(a.Ways) == 0 || !mayOfferExport(ctx, flow, e.outcome.Result.Health) {
 		return
 	}
-	a.SetNext(append(a.Ways, answer.NextStep{
-		Argv: cmdline.New(cutover.CommandCutover, cmdline.Separate("to", string(authority.KindLegacy))).Argv(),
+	a.SetNext(append(a.Ways, output.NextStep{
+		Argv: cmdline.New(request.CommandCutover, cmdline.Separate("to", string(authority.KindLegacy))).Argv(),
 		Need: reason.DecideToExport,
 		Ends: string(authority.KindLegacy),
 	})...)
@@ -146,15 +149,15 @@ func (e *env) checkMigratedSince(g globals, since time.Time) error {
 	if m.Promotion == nil || m.Intent != nil || !m.Promotion.PublishedAt.Before(since) {
 		return nil
 	}
-	return hold.Refuse(hold.KindRefused, "wrong_phase", "its last migration, to %s, was on %s, which is before --since",
-		m.Target.Kind.Called(), m.Promotion.PublishedAt.Local().Format(screen.TimeLayout)).
+	return failure.Refuse(failure.KindRefused, "wrong_phase", "its last migration, to %s, was on %s, which is before --since",
+		m.Target.Kind.Called(), m.Promotion.PublishedAt.Local().Format(human.TimeLayout)).
 		WithRemedy("a cutover that was refused needs no rollback. To undo that earlier migration, omit --since")
 }
 
 // noteUnfinishedMove tells a dialog of the unfinished move that a refused rollback is meant to undo, if there is one.
 // It returns the refusal, to which it adds that a move is too old for --since.
 func (e *env) noteUnfinishedMove(g globals, since time.Time, refusal error) error {
-	if refusal == nil || hold.AsRefusal(refusal).Kind == hold.KindUsage {
+	if refusal == nil || failure.AsRefusal(refusal).Kind == failure.KindUsage {
 		return refusal
 	}
 	flow, err := e.openFlow(g)
@@ -171,8 +174,8 @@ func (e *env) noteUnfinishedMove(g globals, since time.Time, refusal error) erro
 		return refusal
 	}
 	if move.LastBegun.Before(since) {
-		dated := *hold.AsRefusal(refusal)
-		begun := move.LastBegun.Local().Format(screen.TimeLayout)
+		dated := *failure.AsRefusal(refusal)
+		begun := move.LastBegun.Local().Format(human.TimeLayout)
 		dated.Sentence += "; the move's last command began on " + begun + ", which is before --since"
 		return &dated
 	}

@@ -8,15 +8,16 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/canary/arms"
-	"github.com/loopx-project/loopx-migrate/internal/build"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
+	"github.com/loopx-project/loopx-migrate/internal/selftest/canary/arms"
+	"github.com/loopx-project/loopx-migrate/internal/selftest/soak"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/soak"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/system/build"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 func (e *env) soakCommand() *command {
@@ -71,7 +72,7 @@ func (e *env) soakCommand() *command {
 					dir,
 					&cli.StringFlag{
 						Name:     "page",
-						Category: cmdline.Destination,
+						Category: argparse.Destination,
 						Usage:    "also write a page for people, a `FILE`",
 					},
 				},
@@ -81,10 +82,10 @@ func (e *env) soakCommand() *command {
 	}
 }
 
-func (e *env) soakStart(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) soakStart(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	if c.Bool("print-unit") {
 		unit, err := soak.Unit(slices.Concat([]string{e.executablePath}, e.typed.Argv()))
-		return &answer.Answer{Status: answer.Done, Raw: []byte(unit)}, err
+		return &output.Answer{Status: output.Done, Raw: []byte(unit)}, err
 	}
 	run, err := e.newOperationID()
 	if err != nil {
@@ -106,7 +107,7 @@ func (e *env) soakStart(ctx context.Context, c *cli.Context, g globals) (*answer
 	return e.soakResume(ctx, c, g)
 }
 
-func (e *env) soakResume(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) soakResume(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	version, revision := build.Version()
 	r := soak.Runner{
 		Dir:       c.String("dir"),
@@ -119,7 +120,7 @@ func (e *env) soakResume(ctx context.Context, c *cli.Context, g globals) (*answe
 			Command:     []string{e.executablePath, "--output=json", "soak-worker"},
 			Environment: workerEnvironment(ctx, g.postgres),
 		},
-		Tell: func(p soak.Plan, a *soak.Account) { e.progress.Watch(view.SoakSign(p, a)) },
+		Tell: func(p soak.Plan, a *soak.Account) { e.progress.Watch(render.SoakSign(p, a)) },
 	}
 	if err := r.Run(ctx); err != nil {
 		return nil, err
@@ -129,18 +130,18 @@ func (e *env) soakResume(ctx context.Context, c *cli.Context, g globals) (*answe
 
 // soakReportAction returns a command that reports the state of a soak test. If stores is not nil, it also
 // verifies the test's store.
-func soakReportAction(stores side.Drivers) func(context.Context, *cli.Context, globals) (*answer.Answer, error) {
-	return func(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
+func soakReportAction(stores driver.Drivers) func(context.Context, *cli.Context, globals) (*output.Answer, error) {
+	return func(ctx context.Context, c *cli.Context, _ globals) (*output.Answer, error) {
 		r, err := soak.Look(ctx, c.String("dir"), stores)
 		if err != nil {
 			return nil, err
 		}
-		a := &answer.Answer{Status: answer.Done, Alone: true}
+		a := &output.Answer{Status: output.Done, Alone: true}
 		if r.Stopped() {
 			a.Next = cmdline.New("soak resume", cmdline.Attached("dir", c.String("dir"))).Argv()
 		}
 		a.Fact("soak", r)
-		a.Show(view.Soak(r)...)
+		a.Show(render.Soak(r)...)
 		return a, errors.Join(r.WritePage(c.String("page")), r.Err())
 	}
 }
@@ -150,8 +151,8 @@ func (e *env) soakWorkerCommand() *command {
 		Name:   "soak-worker",
 		Hidden: true,
 		Usage:  "FOR THE SOAK ONLY: agents at work",
-		Action: e.newAction(func(ctx context.Context, c *cli.Context, _ globals) (*answer.Answer, error) {
-			return &answer.Answer{Status: answer.Done}, soak.Work(ctx, e.stores, e.now, c.App.Reader, e.stdout)
+		Action: e.newAction(func(ctx context.Context, c *cli.Context, _ globals) (*output.Answer, error) {
+			return &output.Answer{Status: output.Done}, soak.Work(ctx, e.stores, e.now, c.App.Reader, e.stdout)
 		}),
 	}
 }

@@ -8,17 +8,15 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/cli/strict"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
-	"github.com/loopx-project/loopx-migrate/internal/goal/health"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/status/health"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 func (e *env) statusCommand() *command {
@@ -46,7 +44,7 @@ func (e *env) statusCommand() *command {
 	}
 }
 
-func (e *env) status(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) status(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	if !c.Bool("watch") {
 		if c.IsSet("every") {
 			return nil, usageError("flag_without_effect", "--every goes with --watch only")
@@ -82,28 +80,28 @@ func installationForList(installed *loopx.Installation) *loopx.Installation {
 
 // showStatusOnce examines the Goal once. It returns the status screen, and the error of the Goal's health, if
 // any.
-func (e *env) showStatusOnce(ctx context.Context, g globals) (*answer.Answer, error) {
-	return e.showStatus(ctx, g, func(s cutover.Status) error { return s.Health.Err() })
+func (e *env) showStatusOnce(ctx context.Context, g globals) (*output.Answer, error) {
+	return e.showStatus(ctx, g, func(s health.Status) error { return s.Health.Err() })
 }
 
 // showStrictStatus is showStatusOnce for --strict. The screen ends with the verdict, since warnings may not decide it.
-func (e *env) showStrictStatus(ctx context.Context, g globals) (*answer.Answer, error) {
+func (e *env) showStrictStatus(ctx context.Context, g globals) (*output.Answer, error) {
 	var needsStep bool
-	a, err := e.showStatus(ctx, g, func(s cutover.Status) error {
-		needsStep = strict.NeedsNextStep(s)
-		return strict.Check(s)
+	a, err := e.showStatus(ctx, g, func(s health.Status) error {
+		needsStep = health.NeedsNextStep(s)
+		return health.CheckStrictly(s)
 	})
 	if a == nil || a.Night == nil {
 		return a, err
 	}
 	a.Night.Notes = append(a.Night.Notes, describeStrictVerdict(err))
-	if err == nil || hold.AsRefusal(err).Reason != strict.Code {
+	if err == nil || failure.AsRefusal(err).Reason != health.StrictCode {
 		return a, err
 	}
 	// Plain status offers a rollback or a migration where no step is needed. Neither answers this failure.
-	offersMove := len(a.Ways) > 0 && a.Ways[0].Need == "" && wording.Moves(a.Ways[0].Argv[0])
+	offersMove := len(a.Ways) > 0 && a.Ways[0].Need == "" && render.Moves(a.Ways[0].Argv[0])
 	if len(a.Ways) == 0 || (offersMove && !needsStep && e.outcome.Health.Answer != "no") {
-		a.SetNext(answer.NextStep{Argv: e.retry().Argv(), Need: "correct what status reports"})
+		a.SetNext(output.NextStep{Argv: e.retry().Argv(), Need: "correct what status reports"})
 	}
 	return a, err
 }
@@ -116,7 +114,7 @@ func describeStrictVerdict(err error) string {
 }
 
 // showStatus builds the status screen. judge returns the error that the command ends with.
-func (e *env) showStatus(ctx context.Context, g globals, judge func(cutover.Status) error) (*answer.Answer, error) {
+func (e *env) showStatus(ctx context.Context, g globals, judge func(health.Status) error) (*output.Answer, error) {
 	goal, err := e.openGoal(g)
 	if err != nil {
 		return nil, err
@@ -133,7 +131,7 @@ func (e *env) showStatus(ctx context.Context, g globals, judge func(cutover.Stat
 			e.warnAlways(line)
 		}
 	}
-	a := &answer.Answer{Status: s.State}
+	a := &output.Answer{Status: s.State}
 	if err != nil || !s.Nothing {
 		e.outcome.Health = s.Health
 		a.Fact("health", s.Health)
@@ -142,7 +140,7 @@ func (e *env) showStatus(ctx context.Context, g globals, judge func(cutover.Stat
 		return a, err
 	}
 	e.outcome.Store = s.Verdict.Kind
-	a.Fact("state", s.State, "authority", view.AuthorityFacts(s.Verdict))
+	a.Fact("state", s.State, "authority", render.AuthorityFacts(s.Verdict))
 	if s.Nothing {
 		return a, s.Health.Err()
 	}
@@ -151,7 +149,7 @@ func (e *env) showStatus(ctx context.Context, g globals, judge func(cutover.Stat
 		e.adviseNewAddress(a, &s, goal.Flow.Server)
 	}
 	place := goal.Flow.Place
-	goalStatus := view.GoalStatus{Status: s, Root: place.Root(), Folder: place.Rel(goal.Flow.Folder.Dir())}
+	goalStatus := render.GoalStatus{Status: s, Root: place.Root(), Folder: place.Rel(goal.Flow.Folder.Dir())}
 	statusScreen := goalStatus.StatusScreen(place.GoalID())
 	a.Night, a.Color = &statusScreen, g.color
 	a.Fact(append(statusScreen.Facts(e.now()), goalStatus.Facts()...)...)
@@ -170,7 +168,7 @@ func (e *env) showStatus(ctx context.Context, g globals, judge func(cutover.Stat
 
 // watchStatus keeps the status screen up to date until Ctrl-C, and returns the result of the last check. In a
 // pipe it omits the elapsed time.
-func (e *env) watchStatus(ctx context.Context, g globals, every time.Duration) (*answer.Answer, error) {
+func (e *env) watchStatus(ctx context.Context, g globals, every time.Duration) (*output.Answer, error) {
 	e.progress.Mute() // Ctrl-C is the normal way to stop, so print no warning
 	follower, clock := screen.Follow(e.stdout), time.NewTicker(time.Second)
 	defer clock.Stop()
@@ -181,7 +179,7 @@ func (e *env) watchStatus(ctx context.Context, g globals, every time.Duration) (
 			now = time.Time{}.In(now.Location())
 		}
 		a.Shown = true
-		if writeErr := follower.Show(e.printer().RenderStatus(a, now)); answer.IsBrokenPipe(writeErr) {
+		if writeErr := follower.Show(e.printer().RenderStatus(a, now)); output.IsBrokenPipe(writeErr) {
 			return a, err
 		} else if writeErr != nil {
 			return nil, writeErr
@@ -200,7 +198,7 @@ func (e *env) watchStatus(ctx context.Context, g globals, every time.Duration) (
 		if next, nextErr := e.showStatusOnce(ctx, g); next != nil && next.Night != nil {
 			a, err = next, nextErr
 		} else if ctx.Err() == nil {
-			a.Night.Notes = []string{"The last refresh failed: " + view.Refusal(nextErr).Sentence + "."}
+			a.Night.Notes = []string{"The last refresh failed: " + render.Refusal(nextErr).Sentence + "."}
 		}
 		checkedAt = e.now()
 	}
@@ -208,7 +206,7 @@ func (e *env) watchStatus(ctx context.Context, g globals, every time.Duration) (
 }
 
 // showServiceAndHosts adds the service and its hosts to the status of a serving host. The Goal's health has the warnings.
-func showServiceAndHosts(a *answer.Answer, place authority.Place, now time.Time) {
+func showServiceAndHosts(a *output.Answer, place authority.Place, now time.Time) {
 	members, _ := gateway.Members(place) // the Goal's health reports an unreadable file
 	var names []string
 	var facts []map[string]any
@@ -227,7 +225,7 @@ func showServiceAndHosts(a *answer.Answer, place authority.Place, now time.Time)
 		gateway.ServiceRunning: "The service is running. ",
 		gateway.ServiceUnknown: "The service was last started with release 0.4.0, which does not say whether it runs or when hosts call. ",
 	}[state]
-	a.Night.Notes = append(a.Night.Notes, screen.Clean(introduction+"Hosts: "+strings.Join(names, ", ")+"."))
+	a.Night.Notes = append(a.Night.Notes, human.Clean(introduction+"Hosts: "+strings.Join(names, ", ")+"."))
 }
 
 func describeLastSeen(m gateway.Member, now time.Time) string {
@@ -235,9 +233,9 @@ func describeLastSeen(m gateway.Member, now time.Time) string {
 	case m.State(now) == gateway.StateInvited:
 		return "invited"
 	case m.LastSeen.IsZero():
-		return "joined " + m.JoinedAt.Local().Format(screen.TimeLayout)
+		return "joined " + m.JoinedAt.Local().Format(human.TimeLayout)
 	}
-	return "last seen " + m.LastSeen.Local().Format(screen.TimeLayout)
+	return "last seen " + m.LastSeen.Local().Format(human.TimeLayout)
 }
 
 func memberFacts(m gateway.Member, now time.Time) map[string]any {

@@ -10,14 +10,14 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // shortJournals are stores of a LoopX that reads no journal longer than limit.
 type shortJournals struct {
-	side.Drivers
+	driver.Drivers
 	limit int64
 }
 

@@ -6,9 +6,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 )
 
 func (e *env) upgradeHeadCommand() *command {
@@ -24,14 +24,14 @@ func (e *env) upgradeHeadCommand() *command {
 	}
 }
 
-func (e *env) runUpgradeHeadOrRebind(ctx context.Context, _ *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
-	if r.Command == cutover.CommandUpgradeHead {
+func (e *env) runUpgradeHeadOrRebind(ctx context.Context, _ *cli.Context, g globals, r request.Request) (*output.Answer, error) {
+	if r.Command == request.CommandUpgradeHead {
 		if !isValidIdentity(r.Store) {
 			return nil, usageError("store_identity_required", "%q is no store's identity: give --store-identity KIND:32-DIGITS of the store you verified (inspect shows it)", r.Store)
 		}
 	}
 	a, err := e.runRequest(ctx, g, r)
-	if a != nil && a.Status == answer.Done {
+	if a != nil && a.Status == output.Done {
 		a.Sentence = "The transaction is committed and its receipt was read back."
 	}
 	return a, err

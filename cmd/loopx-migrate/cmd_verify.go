@@ -6,14 +6,15 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/status/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/store/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/view"
 )
 
 func (e *env) verifyCommand() *command {
@@ -38,7 +39,7 @@ func (e *env) verifyCommand() *command {
 	}
 }
 
-func (e *env) verify(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) verify(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	if path, named := strings.CutPrefix(c.Args().First(), archiveScheme); named {
 		return e.verifyArchive(ctx, path, g.tenant)
 	}
@@ -53,15 +54,15 @@ func (e *env) verify(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if err != nil {
 		return nil, err
 	}
-	held, err := side.ParseAnchor(c.String("anchor"))
+	held, err := storeops.ParseAnchor(c.String("anchor"))
 	if err != nil {
 		return nil, err
 	}
-	goal := &side.Goal{Stores: e.stores, Watch: e.progressCallback()}
+	goal := &storeops.Goal{Stores: e.stores, Watch: e.progressCallback()}
 	lineage, err := goal.Reread(ctx, ref, nil, func(row authority.Row) error { held.Add(row); return nil })
 	if diagnosis.IsDamaged(err) {
 		if home, failed := g.Home(); failed == nil && (ref.Tenant != "" || ref.Path == home.Place.Journal() || ref.Path == home.Place.Database()) {
-			markPossiblyDamaged(&side.Goal{Folder: manifest.Open(home.Place)})
+			markPossiblyDamaged(&storeops.Goal{Folder: manifest.Open(home.Place)})
 		}
 	}
 	if err != nil {
@@ -73,27 +74,27 @@ func (e *env) verify(ctx context.Context, c *cli.Context, g globals) (*answer.An
 	if err := held.Check(); err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done}
+	a := &output.Answer{Status: output.Done}
 	leadWith(a, "Verified every row of "+ref.Goal+" in "+ref.Kind.Called()+". Keep the anchor elsewhere.")
 	facts := map[string]any{"kind": ref.Kind, "verified": true}
-	view.LineageFacts(facts, lineage)
+	render.LineageFacts(facts, lineage)
 	now := lineage.End.Cursor.String() + ":" + lineage.Logical.String()
 	a.Fact("store", facts, "anchor", now)
-	t := withoutDetails(view.Lineage("", "", lineage))
+	t := withoutDetails(render.Lineage("", "", lineage))
 	t.Add("Anchor", now)
 	a.Show(t)
 	return a, nil
 }
 
-func emptyStoreError(ref side.Ref) error {
+func emptyStoreError(ref driver.Ref) error {
 	if ref.Kind == authority.KindPostgreSQL {
-		return hold.Refuse(hold.KindRefused, "store_missing", "this database has no commit of %s in the tenant %s", ref.Goal, ref.Tenant).
+		return failure.Refuse(failure.KindRefused, "store_missing", "this database has no commit of %s in the tenant %s", ref.Goal, ref.Tenant).
 			WithRemedy("check --tenant and the URL; `pg goals` lists the tenants and their Goals")
 	}
-	return hold.Refuse(hold.KindRefused, "store_missing", "that store does not exist, or has no commit of %s", ref.Goal).
+	return failure.Refuse(failure.KindRefused, "store_missing", "that store does not exist, or has no commit of %s", ref.Goal).
 		WithRemedy("name another store; `status` says which one has the Goal")
 }
 
 // markPossiblyDamaged makes status verify the Goal's stores from now on. It does nothing if the migration
 // folder is not writable.
-func markPossiblyDamaged(g *side.Goal) { _ = reconcile.Remember(g, true) }
+func markPossiblyDamaged(g *storeops.Goal) { _ = reconcile.Remember(g, true) }

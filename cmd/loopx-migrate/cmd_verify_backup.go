@@ -9,14 +9,15 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/engine/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/goal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // isBackupPath reports whether arg is the path of a backup, rather than a store's URL or path. For a store's
@@ -58,7 +59,7 @@ type backupRow struct {
 }
 
 // verifyBackup checks every member and every Goal of a backup, and lists the Goals.
-func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer, error) {
+func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*output.Answer, error) {
 	if c.IsSet("anchor") {
 		return nil, usageError("flag_without_effect", "--anchor applies to a store, and not to a backup")
 	}
@@ -68,7 +69,7 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer,
 		return nil, err
 	}
 	var rows []backupRow
-	var failed []*hold.Refusal
+	var failed []*failure.Refusal
 	var damaged []string
 	for _, choice := range choices {
 		if choice.HandOver != "" {
@@ -86,8 +87,8 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer,
 			row.File = filepath.Base(choice.Path)
 		}
 		if err != nil {
-			refusal := hold.AsRefusal(err)
-			if refusal.Kind != hold.KindRefused || refusal.Reason == "no_space" { // this error does not mean that the backup is bad
+			refusal := failure.AsRefusal(err)
+			if refusal.Kind != failure.KindRefused || refusal.Reason == "no_space" { // this error does not mean that the backup is bad
 				return nil, err
 			}
 			row.Reason, row.Sentence, failed = refusal.Reason, refusal.Sentence, append(failed, refusal)
@@ -96,9 +97,9 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer,
 	}
 	slices.Sort(damaged)
 	damaged = slices.Compact(damaged)
-	a := &answer.Answer{Status: answer.Done}
+	a := &output.Answer{Status: output.Done}
 	facts := map[string]any{"verified": len(failed)+len(damaged) == 0, "damaged_members": len(damaged)}
-	goals := screen.Count(len(rows), "Goal")
+	goals := human.Count(len(rows), "Goal")
 	if len(rows) == 1 {
 		goals = rows[0].GoalID
 	}
@@ -110,7 +111,7 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer,
 		t.Rows = append(t.Rows, backupFileTable(file).Rows...)
 	}
 	for _, warning := range warnings {
-		t.Add(screen.WarningLabel, warning)
+		t.Add(human.WarningLabel, warning)
 	}
 	if len(failed)+len(damaged) == 0 {
 		leadWith(a, verified)
@@ -121,10 +122,10 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*answer.Answer,
 	a.Show(t)
 	switch {
 	case len(failed) > 0:
-		return a, hold.Refuse(hold.KindRefused, failed[0].Reason, "%d of the backup's %s cannot be restored", len(failed), screen.Count(len(rows), "Goal")).
+		return a, failure.Refuse(failure.KindRefused, failed[0].Reason, "%d of the backup's %s cannot be restored", len(failed), human.Count(len(rows), "Goal")).
 			WithRemedy(advice.For(failed[0]).Remedy())
 	case len(damaged) > 0:
-		return a, hold.Refuse(hold.KindRefused, "backup_invalid", "the Goals above can be restored, but the backup has %s: %s", screen.Count(len(damaged), "damaged member"), damaged[0]).
+		return a, failure.Refuse(failure.KindRefused, "backup_invalid", "the Goals above can be restored, but the backup has %s: %s", human.Count(len(damaged), "damaged member"), damaged[0]).
 			WithRemedy("make a new backup, and keep this one until then")
 	}
 	return a, nil
@@ -148,9 +149,9 @@ func backupGoalsTable(rows []backupRow) (t screen.Table) {
 			t.Mark(true, "Failed", strings.TrimSpace(row.GoalID+" "+row.File)+": "+cause)
 			continue
 		}
-		data := row.GoalID + ": " + screen.Count(row.Todos, "Todo")
+		data := row.GoalID + ": " + human.Count(row.Todos, "Todo")
 		if row.Cursor > 0 {
-			data += ", " + screen.Count(row.Cursor, "commit")
+			data += ", " + human.Count(row.Cursor, "commit")
 		}
 		if row.Markdown {
 			data += ", from Markdown files"

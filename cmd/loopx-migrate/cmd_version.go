@@ -7,14 +7,14 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/internal/build"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/store/sqlitestore"
+	"github.com/loopx-project/loopx-migrate/internal/system/build"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
-	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 
 func (e *env) versionCommand() *command {
@@ -42,11 +42,11 @@ var (
 
 // version describes this build, including whether LoopX accepts the SQLite version that is linked in. A test
 // fails for a build whose SQLite it does not accept.
-func (e *env) version(_ context.Context, _ *cli.Context, _ globals) (*answer.Answer, error) {
+func (e *env) version(_ context.Context, _ *cli.Context, _ globals) (*output.Answer, error) {
 	linked := sqlitestore.Version()
 	version, revision := build.Version()
 	admitted := sqlitestore.AdmittedByLoopX(linked.Version)
-	a := &answer.Answer{Status: answer.Done}
+	a := &output.Answer{Status: output.Done}
 	a.Fact("version", version, "vcs_revision", revision, "go", runtime.Version(),
 		"platform", runtime.GOOS+"/"+runtime.GOARCH,
 		"sqlite", map[string]any{"version": linked.Version, "source_id": linked.SourceID, "admitted_by_loopx": admitted})
@@ -56,7 +56,7 @@ func (e *env) version(_ context.Context, _ *cli.Context, _ globals) (*answer.Ans
 		"migrates": migratableKinds,
 		"manifest": manifest.SchemaVersion,
 		"plan":     cutover.PlanSchema,
-		"result":   answer.Schema,
+		"result":   output.Schema,
 	})
 	admittance := "LoopX admits it"
 	if !admitted {

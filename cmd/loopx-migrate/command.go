@@ -7,12 +7,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 )
 
 // action is the work of a command. It may return both an answer and an error, and both are then printed.
-type action func(context.Context, *cli.Context, globals) (*answer.Answer, error)
+type action func(context.Context, *cli.Context, globals) (*output.Answer, error)
 
 // command declares a command. Code that serves several commands reads these properties, and compares no names.
 type command struct {
@@ -97,7 +97,7 @@ func convertCommands(commands []*command) (converted []*cli.Command) {
 	for _, c := range commands {
 		var effect string
 		if c.ChangesNoGoal {
-			effect = cmdline.ChangesNoGoal
+			effect = argparse.ChangesNoGoal
 		}
 		converted = append(converted, &cli.Command{
 			Name:        c.Name,

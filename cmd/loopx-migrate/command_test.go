@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
 )
 
 // correction is what the parser must say of a command line: the end of its sentence, and the line that it advises.
@@ -16,11 +16,11 @@ type correction struct{ typed, said, meant string }
 func checkCorrections(t *testing.T, corrections []correction) {
 	t.Helper()
 	program := describeProgram(newEnv("loopx-migrate", nil, nil).app())
-	goals := func(string) []cmdline.Candidate { return []cmdline.Candidate{{Word: "shop"}} }
+	goals := func(string) []argparse.Candidate { return []argparse.Candidate{{Word: "shop"}} }
 	for _, c := range corrections {
-		_, err := cmdline.Read(program, strings.Fields(c.typed), goals)
+		_, err := argparse.Read(program, strings.Fields(c.typed), goals)
 
-		var refused *cmdline.Error
+		var refused *argparse.Error
 		require.ErrorAs(t, err, &refused, c.typed)
 		assert.True(t, strings.HasSuffix(refused.Sentence, c.said), "%s: %s", c.typed, refused.Sentence)
 		assert.Equal(t, c.meant, strings.Join(refused.Meant, " "), c.typed)

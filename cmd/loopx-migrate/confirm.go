@@ -9,12 +9,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
+	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -28,13 +28,13 @@ func (e *env) newDialog(c *cli.Context, g globals) (*dialog.Dialog, error) {
 		return nil, usageError("flags_exclude", "--execute runs an earlier preview and cannot be combined with --confirm, --yes or --all")
 	case accepting && c.String("reason") == "":
 		return nil, missingReasonError()
-	case c.String("owner") == answer.OwnerToFill || c.String("reason") == answer.ReasonToFill:
+	case c.String("owner") == output.OwnerToFill || c.String("reason") == output.ReasonToFill:
 		return nil, unfilledPlaceholdersError()
 	case !accepting && !c.Bool("confirm") && (c.IsSet("owner") || c.IsSet("reason")):
 		return nil, usageError("flag_without_effect", "--owner and --reason go with --accept or --confirm only")
-	case c.Bool("confirm") && e.terminal == nil && screen.Terminal(os.Stdin):
+	case c.Bool("confirm") && e.terminal == nil && system.Terminal(os.Stdin):
 		const cause = "--confirm asks its questions on standard error, which is redirected"
-		return nil, hold.Refuse(hold.KindUsage, "terminal_required", cause).
+		return nil, failure.Refuse(failure.KindUsage, "terminal_required", cause).
 			WithRemedy("leave out the redirection of standard error, such as `2>&1`; `| tee FILE` alone logs the result")
 	case c.Bool("confirm") && e.terminal == nil:
 		return nil, usageError("terminal_required", "--confirm needs a terminal to ask its questions; in a script, use --yes")
@@ -60,7 +60,7 @@ func (e *env) newDialog(c *cli.Context, g globals) (*dialog.Dialog, error) {
 }
 
 // runWithConfirmation runs a changing command with --confirm or --yes.
-func (e *env) runWithConfirmation(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) runWithConfirmation(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 	d, err := e.newDialog(c, g)
 	if err != nil {
 		return nil, err
@@ -76,7 +76,7 @@ func (e *env) runWithConfirmation(ctx context.Context, c *cli.Context, g globals
 }
 
 // addStateIfBlocked says that agents are still stopped after a dialog has ended early, and how to end their downtime.
-func (e *env) addStateIfBlocked(ctx context.Context, a *answer.Answer) {
+func (e *env) addStateIfBlocked(ctx context.Context, a *output.Answer) {
 	const limit = 4 * time.Second // also after Ctrl-C
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
@@ -101,10 +101,10 @@ func (e *env) addStateIfBlocked(ctx context.Context, a *answer.Answer) {
 func readOwner(c *cli.Context) string { return cmp.Or(c.String("owner"), manifest.Principal()) }
 
 func missingReasonError() error {
-	return usageError(answer.Unowned, "--accept needs --reason, which is stored in the manifest")
+	return usageError(output.Unowned, "--accept needs --reason, which is stored in the manifest")
 }
 
 func unfilledPlaceholdersError() error {
-	return usageError(answer.Unowned, "the command was not filled in: write who is responsible in place of %s, and why in place of %s",
-		answer.OwnerToFill, answer.ReasonToFill)
+	return usageError(output.Unowned, "the command was not filled in: write who is responsible in place of %s, and why in place of %s",
+		output.OwnerToFill, output.ReasonToFill)
 }

@@ -6,30 +6,33 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/format/fact"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/records/fact"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/sharedgoal"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // showConsequences adds notes to the preview or result of a move that say what it changes for the user.
-func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cutover.Result) {
-	move := wording.Move{Place: flow.Place, Registration: flow.Registration, Details: e.details, Shorten: e.shortenPath}
+func (e *env) showConsequences(a *output.Answer, flow *cutover.Flow, result cutover.Result) {
+	move := render.Move{Place: flow.Place, Registration: flow.Registration, Details: e.details, Shorten: e.shortenPath}
 	at, moved := len(a.Tables)-1, manifest.Binding{}
 	switch p := result.Plan; {
 	case len(a.Tables) == 0:
 		return
-	case p != nil && wording.Moves(p.Command) && wording.Stepwise(*p):
-		at, move.Rollback = 0, p.Command == cutover.CommandRollback || p.Target.Kind == authority.KindLegacy
-		move.From, move.To = wording.Direction(*p)
-	case p == nil && result.Status == answer.Done && fact.HasMoved(result.Facts):
+	case p != nil && render.Moves(p.Command) && render.Stepwise(*p):
+		at, move.Rollback = 0, p.Command == request.CommandRollback || p.Target.Kind == authority.KindLegacy
+		move.From, move.To = render.Direction(*p)
+	case p == nil && result.Status == output.Done && fact.HasMoved(result.Facts):
 		snap, err := flow.Folder.Load()
 		if err != nil || snap.Manifest == nil {
 			return // the Goal's health reports this error
@@ -45,11 +48,11 @@ func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cuto
 	}
 	t := &a.Tables[at]
 	for i, row := range t.Rows {
-		if row.Cells[0] == screen.DataLabel && move.Done {
+		if row.Cells[0] == human.DataLabel && move.Done {
 			t.Rows[i].Cells[1] = describeMovedData(moved, result)
 		}
 	}
-	if move.Done || result.Command == cutover.CommandPromote { // an earlier preview has shown them
+	if move.Done || result.Command == request.CommandPromote { // an earlier preview has shown them
 		t.Rows = slices.DeleteFunc(t.Rows, func(row screen.Row) bool { return sharedgoal.IsConsequence(row.Cells[0], row.Cells[1]) })
 	}
 	if move.Done && result.LoopX != nil && result.LoopX.Turn.Withheld != "" {
@@ -59,27 +62,27 @@ func (e *env) showConsequences(a *answer.Answer, flow *cutover.Flow, result cuto
 	for _, note := range move.Consequences() {
 		added.Add(note.Label, note.Text)
 	}
-	data := slices.IndexFunc(t.Rows, func(row screen.Row) bool { return row.Cells[0] == screen.DataLabel })
+	data := slices.IndexFunc(t.Rows, func(row screen.Row) bool { return row.Cells[0] == human.DataLabel })
 	t.Rows = slices.Insert(t.Rows, data+1, added.Rows...)
 }
 
 // showOtherProject begins the preview of a move, or of one of its stages, with the notes of otherProjectNotes.
-func (e *env) showOtherProject(a *answer.Answer, flow *cutover.Flow, plan *cutover.Plan) {
-	if plan == nil || !wording.Stepwise(*plan) {
+func (e *env) showOtherProject(a *output.Answer, flow *cutover.Flow, plan *cutover.Plan) {
+	if plan == nil || !render.Stepwise(*plan) {
 		return
 	}
-	for _, note := range e.otherProjectNotes(goals.Home{Place: flow.Place, Registration: flow.Registration}) {
+	for _, note := range e.otherProjectNotes(locate.Home{Place: flow.Place, Registration: flow.Registration}) {
 		a.Tables[0].Rows = slices.Insert(a.Tables[0].Rows, 0, screen.Row{Cells: []string{note.Label, note.Text}})
 	}
 }
 
 func adviseRehearsalOnCopy(goal string) string {
-	return "To try a move on a copy, use " + screen.PortableGoalCommand(goal, "rehearse")
+	return "To try a move on a copy, use " + cmdline.PortableGoalCommand(goal, "rehearse")
 }
 
 // otherProjectNotes warns a user who works in a copy of the project that the original is what moves. The note has a
 // path, and is for the terminal only.
-func (e *env) otherProjectNotes(goal goals.Home) []cutover.Note {
+func (e *env) otherProjectNotes(goal locate.Home) []cutover.Note {
 	around, err := e.readSurroundings()
 	if err != nil || !discovery.IsInCopyOfProject(around.Folder, goal) {
 		return nil
@@ -94,7 +97,7 @@ func describeMovedData(from manifest.Binding, result cutover.Result) string {
 	if from.Kind == authority.KindLegacy { // files have no commits to count
 		return "every Todo and lease verified against the Markdown files"
 	}
-	text := screen.Count(from.Cursor, "commit") + " and " + screen.Count(from.Receipts, "receipt") + " verified"
+	text := human.Count(from.Cursor, "commit") + " and " + human.Count(from.Receipts, "receipt") + " verified"
 	if later := result.Facts["exported_transactions"]; later != "" {
 		text += ", " + later + " made since the migration"
 	}

@@ -5,8 +5,8 @@ import (
 	"context"
 	"io"
 
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/coprocess"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 )
 
@@ -21,7 +21,7 @@ func (e *env) serveCommands(ctx context.Context, in io.Reader) int {
 		return coprocess.Result{Status: status, Stdout: out.Bytes(), Last: one.finishedBy.Load() == finishedByTimeout}
 	})
 	if endLoopX() != nil {
-		return int(hold.KindOther)
+		return int(failure.KindOther)
 	}
 	return 0
 }

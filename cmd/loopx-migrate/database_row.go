@@ -4,22 +4,24 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/status/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // showDatabase adds a row that names the PostgreSQL database of a preview or result, if it has one. The row is for the
 // terminal only: plans and evidence may be shared, and so have no addresses.
-func (e *env) showDatabase(a *answer.Answer, flow *cutover.Flow, r cutover.Request, result cutover.Result) {
-	if !wording.IsStage(r.Command) && r.Command != cutover.CommandAdopt { // only these fall back to no other login
+func (e *env) showDatabase(a *output.Answer, flow *cutover.Flow, r request.Request, result cutover.Result) {
+	if !render.IsStage(r.Command) && r.Command != request.CommandAdopt { // only these fall back to no other login
 		return
 	}
 	if tenant := findTenantOfResult(flow, r, result); tenant == "" || tenant == storename.ServiceTenant {
@@ -30,11 +32,11 @@ func (e *env) showDatabase(a *answer.Answer, flow *cutover.Flow, r cutover.Reque
 	if e.declared.BeginsMigration && e.outcome.Plan().Target.Tenant != "" {
 		e.outcome.TargetServer = cmp.Or(r.To.Server, url)
 	}
-	insertDatabaseRow(a, wording.Database(e.outcome.Database, result))
+	insertDatabaseRow(a, render.Database(e.outcome.Database, result))
 }
 
 // showDatabaseToGiveUp is showDatabase for a restore, whose hold names only a tenant.
-func showDatabaseToGiveUp(a *answer.Answer, flow *cutover.Flow, server manifest.Binding, p *cutover.Plan) {
+func showDatabaseToGiveUp(a *output.Answer, flow *cutover.Flow, server manifest.Binding, p *cutover.Plan) {
 	isLoss := func(h hold.Hold) bool { return h.Code == reason.ServerLost }
 	if p == nil || !slices.ContainsFunc(p.Holds, isLoss) || len(a.Tables) == 0 {
 		return
@@ -44,11 +46,11 @@ func showDatabaseToGiveUp(a *answer.Answer, flow *cutover.Flow, server manifest.
 	}
 }
 
-func findTenantOfResult(flow *cutover.Flow, r cutover.Request, result cutover.Result) string {
+func findTenantOfResult(flow *cutover.Flow, r request.Request, result cutover.Result) string {
 	if p := result.Plan; p != nil {
 		return cmp.Or(p.Target.Tenant, p.Source.Tenant, r.To.Tenant)
 	}
-	if result.Status != answer.Done { // a failure names its server itself, and a replay has used none
+	if result.Status != output.Done { // a failure names its server itself, and a replay has used none
 		return ""
 	}
 	snap, _ := flow.Folder.Load() // the Goal's health reports this error
@@ -62,10 +64,10 @@ func findTenantOfResult(flow *cutover.Flow, r cutover.Request, result cutover.Re
 }
 
 // insertDatabaseRow puts the row above a preview's tenant, or above a result's facts.
-func insertDatabaseRow(a *answer.Answer, database cutover.Note) {
+func insertDatabaseRow(a *output.Answer, database cutover.Note) {
 	added := screen.Pairs("", database.Label, database.Text)
 	for i, t := range a.Tables {
-		if at := slices.IndexFunc(t.Rows, func(row screen.Row) bool { return row.Cells[0] == screen.TenantLabel }); at >= 0 {
+		if at := slices.IndexFunc(t.Rows, func(row screen.Row) bool { return row.Cells[0] == human.TenantLabel }); at >= 0 {
 			a.Tables[i].Rows = slices.Insert(t.Rows, at, added.Rows...)
 			return
 		}

@@ -14,11 +14,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // listManualPages returns the pages in docs/ and its subfolders, as paths from the repository's root.
@@ -42,7 +42,7 @@ func TestManualShowsValidCommands(t *testing.T) {
 	for _, page := range pages {
 		for _, command := range e2e.ShownCommands(t, strings.TrimPrefix(page, "docs/")) {
 			words := word.FindAllString(tail.ReplaceAllString(command, ""), -1)[1:]
-			if _, err := cmdline.Read(program, words, func(string) []cmdline.Candidate { return nil }); err != nil {
+			if _, err := argparse.Read(program, words, func(string) []argparse.Candidate { return nil }); err != nil {
 				t.Errorf("%s: %s: %v", page, command, err)
 			}
 		}

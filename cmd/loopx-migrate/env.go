@@ -15,16 +15,17 @@ import (
 	"time"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cmd/internal/words"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/hook"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/runcache"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // env holds the state of one command and its dependencies: streams, clock, random numbers, stores and
@@ -36,8 +37,8 @@ type env struct {
 	stderr         io.Writer
 	now            func() time.Time
 	random         io.Reader
-	stores         side.Drivers
-	opener         store.Opener // underlies stores; subcommands share its record of what was verified
+	stores         driver.Drivers
+	opener         stores.Opener // underlies stores; subcommands share its record of what was verified
 	getenv         func(name string) string
 	// probe runs the test writer that a fence must refuse. If it is nil, a child process is started.
 	probe func(ctx context.Context, command []string) ([]byte, error)
@@ -78,7 +79,7 @@ type env struct {
 }
 
 func newEnv(arg0 string, stdout, stderr io.Writer) *env {
-	opener := store.Remembering()
+	opener := stores.Remembering()
 	progress := screen.NewMeter(stderr, time.Now)
 	return &env{
 		program:        invocationPrefix(arg0),
@@ -101,7 +102,7 @@ func newEnv(arg0 string, stdout, stderr io.Writer) *env {
 // terminalInput returns standard input if both it and the stream for questions are terminals, and nil
 // otherwise.
 func terminalInput(questions io.Writer) io.Reader {
-	if screen.Terminal(questions) && screen.Terminal(os.Stdin) {
+	if system.Terminal(questions) && system.Terminal(os.Stdin) {
 		return os.Stdin
 	}
 	return nil
@@ -118,7 +119,7 @@ func invocationPrefix(arg0 string) []string {
 	if builtByGoRun.MatchString(filepath.ToSlash(arg0)) {
 		return goRunCommand
 	}
-	if path := findExecutable(arg0); runcache.Contains(path) { // only this process has that folder on PATH
+	if path := findExecutable(arg0); hook.IsInRunCache(path) { // only this process has that folder on PATH
 		return []string{path}
 	}
 	return []string{arg0}
@@ -166,11 +167,11 @@ func (e *env) runWithHardTimeout(ctx context.Context, args []string) int {
 	}
 	late := newEnv(e.program[0], e.stdout, e.stderr) // the hung command still uses e
 	late.program, late.typed = e.program, e.typed
-	kind := hold.KindUnreachable
+	kind := failure.KindUnreachable
 	if e.typed.Has("execute", "confirm", "yes") {
-		kind = hold.KindUnproved // it may have changed something
+		kind = failure.KindUnproved // it may have changed something
 	}
-	return late.printAnswerAndExitStatus(late.failureAnswer(nil, args, hold.Refuse(kind, "timeout",
+	return late.printAnswerAndExitStatus(late.failureAnswer(nil, args, failure.Refuse(kind, "timeout",
 		"the time of --timeout is over, and the command did not stop within %s; it was ended. status shows the Goal's state", e.grace)), e.outputMode)
 }
 
@@ -188,7 +189,7 @@ func (e *env) run(ctx context.Context, args []string) int {
 }
 
 // parseAndRun parses the arguments, runs the command, and returns its answer, which may describe a failure.
-func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
+func (e *env) parseAndRun(ctx context.Context, args []string) *output.Answer {
 	root := e.rootCommand()
 	app := e.newApp(root)
 	program := describeProgram(app)
@@ -198,14 +199,14 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 	}
 	own, invitationErr := rejectInvitationArgument(pgurl.ConcealArguments(args[:end]))
 	args, end = slices.Concat(own, args[end:]), len(own)
-	line, err := cmdline.Read(program, args, e.goalIDSuggestions(program, args[:end]))
+	line, err := argparse.Read(program, args, e.goalIDSuggestions(program, args[:end]))
 	if err == nil {
-		line = cmdline.ExpandPaths(program, line, e.warnOfLiteralPath)
+		line = argparse.ExpandPaths(program, line, e.warnOfLiteralPath)
 	}
 	e.typed, e.declared = line, *root.find(line.Words)
 	if e.declared.SharesConnections && e.asSubcommand != nil && e.asSubcommand.Set != nil {
 		e.stores = e.parent.stores
-	} else if opener, is := e.stores.(store.Opener); is {
+	} else if opener, is := e.stores.(stores.Opener); is {
 		pooled := opener.Pooled()
 		defer pooled.Close()
 		e.stores = pooled
@@ -213,7 +214,7 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 	set, configErr := e.configuredFlags(program, line)
 	urlErr := checkTypedURLs(line, &e.declared)
 	mode := outputTable
-	if words.WantsJSON(args[:end], set) {
+	if argparse.WantsJSON(args[:end], set) {
 		mode = outputJSON
 	}
 	e.outputMode = mode
@@ -226,7 +227,7 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 		err = invitationErr
 	case err != nil:
 	case line.Help, isHelpTopic:
-		e.outcome.Answer, e.outputMode = &answer.Answer{Raw: []byte(helpText(program, line.Words))}, outputTable
+		e.outcome.Answer, e.outputMode = &output.Answer{Raw: []byte(helpText(program, line.Words))}, outputTable
 	case configErr != nil:
 		err = configErr
 	case urlErr != nil:
@@ -245,24 +246,24 @@ func (e *env) parseAndRun(ctx context.Context, args []string) *answer.Answer {
 
 // printAnswerAndExitStatus prints an answer and returns its exit status. If a successful answer cannot be printed, the
 // status is 1. A closed pipe does not count as a failure.
-func (e *env) printAnswerAndExitStatus(a *answer.Answer, mode string) int {
+func (e *env) printAnswerAndExitStatus(a *output.Answer, mode string) int {
 	err := e.printAnswer(a, mode)
-	if err == nil || answer.IsBrokenPipe(err) {
+	if err == nil || output.IsBrokenPipe(err) {
 		return a.Exit()
 	}
 	message := "loopx-migrate: the answer could not be written: " + err.Error() + "\n"
-	if a.Status == answer.Done {
+	if a.Status == output.Done {
 		message += "the command itself is done and its outcome is stored; the same command line prints it again\n"
 	}
 	_, stderrErr := io.WriteString(e.stderr, message)
 	if errors.Join(err, stderrErr) != nil && a.Exit() == 0 {
-		return int(hold.KindOther)
+		return int(failure.KindOther)
 	}
 	return a.Exit()
 }
 
 // printAnswer prints an answer as text or JSON, unless the command has already displayed it.
-func (e *env) printAnswer(a *answer.Answer, mode string) error {
+func (e *env) printAnswer(a *output.Answer, mode string) error {
 	e.progress.Done()
 	switch {
 	case a.Shown:
@@ -276,14 +277,14 @@ func (e *env) printAnswer(a *answer.Answer, mode string) error {
 // retry returns the typed command as a next step, to which the printer adds the global flags.
 func (e *env) retry() cmdline.Line { return e.typed.WithoutGlobals() }
 
-func (e *env) printer() answer.Printer {
-	return answer.Printer{Stdout: e.stdout, Stderr: e.stderr, Now: e.now, Lines: e.commandFormatter()}
+func (e *env) printer() output.Printer {
+	return output.Printer{Stdout: e.stdout, Stderr: e.stderr, Now: e.now, Lines: e.commandFormatter()}
 }
 
 // commandFormatter returns the formatter for the next commands that this command advises.
-func (e *env) commandFormatter() answer.Lines {
+func (e *env) commandFormatter() output.Lines {
 	g := e.globals
-	return answer.Lines{
+	return output.Lines{
 		Program: e.program,
 		Globals: cmdline.Spell(e.typed.Globals),
 		Words:   e.retry().Argv(),

@@ -15,10 +15,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 func TestCase77TableForPeopleJSONForMachines(t *testing.T) {
@@ -126,9 +127,9 @@ func TestANamedPipeOnTheCommandLine_Slow(t *testing.T) {
 }
 
 // stuck never answers, as a disk that is away.
-type stuck struct{ side.Drivers }
+type stuck struct{ driver.Drivers }
 
-func (stuck) Open(context.Context, side.Ref) (side.History, error) { select {} }
+func (stuck) Open(context.Context, driver.Ref) (authority.History, error) { select {} }
 
 // What does not stop after --timeout is ended.
 func TestTimeoutEndsWhatHangs(t *testing.T) {
@@ -137,7 +138,7 @@ func TestTimeoutEndsWhatHangs(t *testing.T) {
 	e := newEnv("loopx-migrate", &stdout, &stderr)
 	e.stores, e.grace = stuck{e.stores}, time.Millisecond
 	exit := e.runWithHardTimeout(t.Context(), []string{"--output=json", "--timeout=1ms", "--runtime-root=" + root, "--goal-id=harbour-crane", "verify", "file:"})
-	if exit != int(hold.KindUnreachable) || !strings.Contains(stdout.String(), `"reason_code": "timeout"`) {
+	if exit != int(failure.KindUnreachable) || !strings.Contains(stdout.String(), `"reason_code": "timeout"`) {
 		t.Errorf("%d: %s%s", exit, stdout.String(), stderr.String())
 	}
 }
@@ -151,7 +152,7 @@ func TestTimeoutOfWhatExecutes(t *testing.T) {
 	e.now, e.grace = func() time.Time { select {} }, time.Millisecond // before it looks at any Goal
 	exit := e.runWithHardTimeout(t.Context(), []string{"--timeout=1ms", "--goal-id=harbour-crane", "freeze", "--to=sqlite:", "--operation-id=op-1", "--plan-digest=sha256:0", "--execute"})
 	var said e2e.JSONResult
-	if err := json.Unmarshal([]byte(stdout.String()), &said); err != nil || exit != int(hold.KindUnproved) || said.ReasonCode != "timeout" || said.Next == nil {
+	if err := json.Unmarshal([]byte(stdout.String()), &said); err != nil || exit != int(failure.KindUnproved) || said.ReasonCode != "timeout" || said.Next == nil {
 		t.Errorf("%d, %v: %s%s", exit, err, stdout.String(), stderr.String())
 	}
 }

@@ -4,17 +4,17 @@ import (
 	"errors"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 )
 
 // failureAnswer adds an error and a next command to the answer a, which may be nil. It keeps the output that
 // the command has already produced.
-func (e *env) failureAnswer(a *answer.Answer, args []string, err error) *answer.Answer {
+func (e *env) failureAnswer(a *output.Answer, args []string, err error) *output.Answer {
 	if a == nil {
-		a = &answer.Answer{Command: findCommandName(e, args)}
+		a = &output.Answer{Command: findCommandName(e, args)}
 	}
-	if mistaken, is := errors.AsType[*cmdline.Error](err); is {
+	if mistaken, is := errors.AsType[*argparse.Error](err); is {
 		e.suggestFolderOfBackups(mistaken, args)
 		if mistaken.Reason == "argument_missing" && a.Command == migrate.Restore {
 			mistaken.Sentence += ": a backup, a local copy, or a folder of those"

@@ -7,18 +7,19 @@ import (
 	"runtime"
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/format/registry"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/hook"
+	"github.com/loopx-project/loopx-migrate/internal/store/login"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 func (e *env) readSurroundings() (fence.Surroundings, error) {
@@ -32,7 +33,7 @@ func (e *env) readSurroundings() (fence.Surroundings, error) {
 
 // defaultToEnclosingProject selects the registry of the project that contains the working directory, unless c
 // or LOOPX_REGISTRY already names a location.
-func (e *env) defaultToEnclosingProject(c goals.Choice) goals.Choice {
+func (e *env) defaultToEnclosingProject(c locate.Choice) locate.Choice {
 	if around, err := e.readSurroundings(); err == nil && c.Registry == "" && c.RuntimeRoot == "" && around.Registry == "" {
 		c.Registry = registry.Enclosing(around.Folder)
 	}
@@ -44,19 +45,19 @@ const maxGoalsInRefusal = 10
 
 // refuseAmbiguousGoal refuses a command that could apply to several Goals. It lists them and suggests the
 // command for each, but neither chooses nor judges one.
-func (e *env) refuseAmbiguousGoal(ctx context.Context, g globals, several *goals.Several) (*answer.Answer, error) {
-	set, err := goals.Open(several.Choice, e.readSurroundings)
+func (e *env) refuseAmbiguousGoal(ctx context.Context, g globals, several *locate.Several) (*output.Answer, error) {
+	set, err := locate.Open(several.Choice, e.readSurroundings)
 	if err != nil {
 		return nil, err
 	}
 	if g.postgres == "" { // JSON has each Goal's health, which must be the one that goals reports
-		e.stores = plain.CurrentUser().WithFallback(e.stores, login.Read)
+		e.stores = hook.CurrentUser().WithFallback(e.stores, login.Read)
 	}
 	found, err := e.examineGoals(ctx, g, set, several.IDs[:min(maxGoalsInRefusal, len(several.IDs))])
 	if err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Ways: e.suggestGoals(found)}
+	a := &output.Answer{Ways: e.suggestGoals(found)}
 	a.Next = a.Ways[0].Argv
 	a.Fact("goals", found)
 	a.Show(listGoalsWithStores(found))
@@ -65,12 +66,12 @@ func (e *env) refuseAmbiguousGoal(ctx context.Context, g globals, several *goals
 	if len(several.IDs) > len(found) {
 		sentence += ", from the list that loopx-migrate goals prints"
 	}
-	return a, usageError(goals.GoalOpen, "%s", sentence)
+	return a, usageError(locate.GoalOpen, "%s", sentence)
 }
 
 // listGoalsWithStores returns the first two columns of the list of Goals.
-func listGoalsWithStores(found []goals.State) screen.Table {
-	full := view.Goals(found)
+func listGoalsWithStores(found []render.GoalState) screen.Table {
+	full := render.Goals(found)
 	table := screen.Table{Head: full.Head[:2]}
 	for _, row := range full.Rows {
 		table.Add(row.Cells[:2]...)
@@ -80,18 +81,18 @@ func listGoalsWithStores(found []goals.State) screen.Table {
 
 // suggestGoals returns the typed command for each of the Goals. A move leaves out those that are in its target
 // already, and is also offered for all Goals.
-func (e *env) suggestGoals(found []goals.State) (steps []answer.NextStep) {
+func (e *env) suggestGoals(found []render.GoalState) (steps []output.NextStep) {
 	retry := e.retry().Without("yes")
 	target, hasTarget := storename.ParseKind(retry.Value("to"))
-	movesAll := hasTarget && retry.Name() == cutover.CommandCutover && !retry.Has("rehearsal", "operation-id")
+	movesAll := hasTarget && retry.Name() == request.CommandCutover && !retry.Has("rehearsal", "operation-id")
 	for _, one := range found {
 		isThere := movesAll && one.Authority == string(target)
 		if !isThere {
-			steps = append(steps, answer.NextStep{Argv: retry.WithGlobal("goal-id", one.Goal).Argv()})
+			steps = append(steps, output.NextStep{Argv: retry.WithGlobal("goal-id", one.Goal).Argv()})
 		}
 	}
 	if movesAll {
-		steps = append(steps, answer.NextStep{Argv: retry.WithFirst(cmdline.On("all")).Argv()})
+		steps = append(steps, output.NextStep{Argv: retry.WithFirst(cmdline.On("all")).Argv()})
 	}
 	return steps
 }
@@ -99,11 +100,11 @@ func (e *env) suggestGoals(found []goals.State) (steps []answer.NextStep) {
 // suggestSimilarGoal returns the typed command with the unknown Goal id replaced by the most similar existing
 // one, or nil if none is similar. alone reports that next includes the global flags.
 func (e *env) suggestSimilarGoal(id string) (next []string, alone bool) {
-	set, err := goals.Open(e.globals.Choice, e.readSurroundings)
+	set, err := locate.Open(e.globals.Choice, e.readSurroundings)
 	if err != nil || len(e.findUnlistedFiles(e.globals.Choice)) > 0 { // the id of such a file is not mistyped
 		return nil, false
 	}
-	meant := cmdline.Nearest(id, slices.DeleteFunc(set.IDs, func(other string) bool { return other == id }))
+	meant := argparse.Nearest(id, slices.DeleteFunc(set.IDs, func(other string) bool { return other == id }))
 	if meant == "" {
 		return nil, false
 	}
@@ -113,14 +114,14 @@ func (e *env) suggestSimilarGoal(id string) (next []string, alone bool) {
 // goalIDSuggestions returns a function that lists the possible values of --goal-id: the Goals of the registry
 // or runtime root that the arguments name, or else of LoopX's default. The list is empty if they cannot be
 // read.
-func (e *env) goalIDSuggestions(program cmdline.Command, line []string) cmdline.Values {
-	return func(flag string) (ids []cmdline.Candidate) {
+func (e *env) goalIDSuggestions(program argparse.Command, line []string) argparse.Values {
+	return func(flag string) (ids []argparse.Candidate) {
 		set, err := e.configuredFlags(program, cmdline.Line{})
 		if flag != "goal-id" || err != nil {
 			return nil
 		}
 		given := cmdline.Line{Options: slices.Concat(cmdline.SplitOptions(line), cmdline.SplitOptions(set))} // it may be incomplete
-		g := goals.Choice{Registry: given.Value("registry"), RuntimeRoot: given.Value("runtime-root")}
+		g := locate.Choice{Registry: given.Value("registry"), RuntimeRoot: given.Value("runtime-root")}
 		if g.Registry == "" && g.RuntimeRoot == "" {
 			if g, _, err = g.Default(nil, e.readSurroundings); err != nil {
 				return nil
@@ -131,7 +132,7 @@ func (e *env) goalIDSuggestions(program cmdline.Command, line []string) cmdline.
 			return nil
 		}
 		for _, id := range registered {
-			ids = append(ids, cmdline.Candidate{Word: id})
+			ids = append(ids, argparse.Candidate{Word: id})
 		}
 		return ids
 	}

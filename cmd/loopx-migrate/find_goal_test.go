@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
+	"github.com/loopx-project/loopx-migrate/internal/format/registry"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
@@ -26,7 +26,7 @@ func TestWorkingDirectoryHasTheSystemsSpellingAndNotTheShells(t *testing.T) {
 	ofProgram, err := newEnv("loopx-migrate", nil, nil).readSurroundings()
 	require.NoError(t, err)
 	assert.Equal(t, folder, ofProgram.Folder)
-	ofAPI, err := goals.Environment()
+	ofAPI, err := locate.Environment()
 	require.NoError(t, err)
 	assert.Equal(t, folder, ofAPI.Folder)
 	path, err := pathname.Abs("registry.json")

@@ -9,15 +9,15 @@ import (
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/goal/hiddenstore"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
-	"github.com/loopx-project/loopx-migrate/internal/stores/hiddenstore"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/store/sqlitestore"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
-	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 
 // Values of --principal.
@@ -34,9 +34,9 @@ const (
 
 // globals are the values of the global flags.
 type globals struct {
-	goals.Choice
-	checkLoopX                         bool       // status --check-loopx
-	set                                *goals.Set // the registry, if it has been read
+	locate.Choice
+	checkLoopX                         bool        // status --check-loopx
+	set                                *locate.Set // the registry, if it has been read
 	open                               func() (*migrate.Goal, error)
 	installation                       *loopx.Installation
 	actor, loopx                       string
@@ -48,12 +48,12 @@ type globals struct {
 }
 
 // Home opens the selected Goal and returns its location. It refuses a Goal whose store the registry hides.
-func (g globals) Home() (goals.Home, error) {
+func (g globals) Home() (locate.Home, error) {
 	goal, err := g.open()
 	if err != nil {
-		return goals.Home{}, err
+		return locate.Home{}, err
 	}
-	home := goals.Home{Place: goal.Flow.Place, Registration: goal.Flow.Registration}
+	home := locate.Home{Place: goal.Flow.Place, Registration: goal.Flow.Registration}
 	return home, hiddenstore.Check(goal.Flow.Goal())
 }
 
@@ -61,7 +61,7 @@ func (g globals) Home() (goals.Home, error) {
 // particular, a Goal id that is not a single path segment is refused before it is used in any path.
 func readGlobals(c *cli.Context) (globals, error) {
 	g := globals{
-		Choice: goals.Choice{
+		Choice: locate.Choice{
 			RuntimeRoot: c.String("runtime-root"),
 			GoalID:      c.String("goal-id"),
 			Registry:    c.String("registry"),
@@ -132,7 +132,7 @@ func (e *env) flowWithoutMigration() *cutover.Flow {
 
 // writerProbes returns the writers that a freeze must refuse: LoopX itself if --loopx names it, and otherwise
 // this program's simulation of a LoopX writer, in a child process.
-func (e *env) writerProbes(g globals, h goals.Home) cutover.Probes {
+func (e *env) writerProbes(g globals, h locate.Home) cutover.Probes {
 	return func(arm authority.Kind) fence.Prober {
 		probe := fence.CommandProbe{
 			By:          "model",

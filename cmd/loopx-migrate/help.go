@@ -3,7 +3,7 @@ package main
 import (
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
 	"github.com/loopx-project/loopx-migrate/internal/cli/config"
 )
 
@@ -14,21 +14,21 @@ const (
 )
 
 // helpText returns the help for the command or topic at path, or for the program if path is empty.
-func helpText(program cmdline.Command, path []string) string {
+func helpText(program argparse.Command, path []string) string {
 	switch {
 	case len(path) == 0:
-		return cmdline.Overview(program, commonTasks) + program.Name + " help " + commandsTopic + " lists all commands.\n"
+		return argparse.Overview(program, commonTasks) + program.Name + " help " + commandsTopic + " lists all commands.\n"
 	case path[0] == commandsTopic:
-		return cmdline.Overview(program, allTasks)
+		return argparse.Overview(program, allTasks)
 	case path[0] == flagsTopic:
-		return cmdline.Flags(program, "These flags apply to every command. Each can be given a default, for example\n"+
+		return argparse.Flags(program, "These flags apply to every command. Each can be given a default, for example\n"+
 			"by LOOPX_MIGRATE_GOAL_ID=ID, or by goal-id = ID in one of these files:\n  "+strings.Join(config.Files(program.Name), "\n  "))
 	}
-	return cmdline.Help(program, path)
+	return argparse.Help(program, path)
 }
 
 // commonTasks are the commands that most users need.
-var commonTasks = []cmdline.Task{
+var commonTasks = []argparse.Task{
 	{
 		Title:    "Migrate",
 		Example:  "cutover --to sqlite --confirm",
@@ -42,7 +42,7 @@ var commonTasks = []cmdline.Task{
 }
 
 // allTasks groups all commands by purpose.
-var allTasks = []cmdline.Task{
+var allTasks = []argparse.Task{
 	{Title: "Move a Goal", Example: "cutover --to sqlite --confirm", Commands: []string{"cutover", "rollback"}},
 	{Title: "Move stage by stage", Commands: []string{"freeze", "import", "compare", "promote"}},
 	{Title: "Examine", Example: "status --all", Commands: []string{"status", "goals", "inspect"}},

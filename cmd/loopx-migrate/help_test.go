@@ -8,8 +8,8 @@ import (
 	"github.com/olekukonko/tablewriter/pkg/twwidth"
 	"github.com/stretchr/testify/assert"
 
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // Every command is under one task, its help fits, and its example is a line that can be run.
@@ -37,7 +37,7 @@ func TestHelp(t *testing.T) {
 		if overview := strings.Join(strings.Fields(helpText(program, []string{commandsTopic})), " "); !strings.Contains(overview, command.Name+" "+command.Summary) {
 			t.Errorf("help commands has no summary of %s", command.Name)
 		}
-		for _, sub := range append(command.Commands, cmdline.Command{}) {
+		for _, sub := range append(command.Commands, argparse.Command{}) {
 			path := strings.Fields(command.Name + " " + sub.Name)
 			fits(t, strings.Join(path, " "), helpText(program, path))
 			example := examples[strings.Join(path, " ")]
@@ -56,9 +56,9 @@ func TestFirstHelpScreenListsTheStagesInOrderAndAbort(t *testing.T) {
 	assert.Contains(t, text, "\n  abort ")
 }
 
-func readable(t *testing.T, program cmdline.Command, example string) {
+func readable(t *testing.T, program argparse.Command, example string) {
 	t.Helper()
-	if _, err := cmdline.Read(program, strings.Fields(example), func(string) []cmdline.Candidate { return nil }); example != "" && err != nil {
+	if _, err := argparse.Read(program, strings.Fields(example), func(string) []argparse.Candidate { return nil }); example != "" && err != nil {
 		t.Errorf("%s: %v", example, err)
 	}
 }
@@ -66,7 +66,7 @@ func readable(t *testing.T, program cmdline.Command, example string) {
 func fits(t *testing.T, name, text string) {
 	t.Helper()
 	for line := range strings.Lines(text) {
-		if w := twwidth.Width(strings.TrimSuffix(line, "\n")); w > screen.Width {
+		if w := twwidth.Width(strings.TrimSuffix(line, "\n")); w > human.Width {
 			t.Errorf("%s: %d columns: %s", name, w, line)
 		}
 	}

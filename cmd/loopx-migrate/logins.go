@@ -5,16 +5,16 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/cli/config"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/hook"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/status/health"
+	"github.com/loopx-project/loopx-migrate/internal/status/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/store/login"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
 )
 
 // prepareLogins notes where the command's URLs came from, and lets a reading command fall back to the hook's login.
@@ -35,7 +35,7 @@ func (e *env) prepareLogins(c *cli.Context, g globals) {
 	}
 	onlyReads := (e.declared.ReadsWithHookLogin || e.declared.ChangesAccess) && !c.Bool("hand-over")
 	if g.postgres == "" && onlyReads {
-		e.stores = plain.CurrentUser().WithFallback(e.stores, login.Read)
+		e.stores = hook.CurrentUser().WithFallback(e.stores, login.Read)
 	}
 }
 
@@ -72,7 +72,7 @@ func (e *env) noteSourceOfConfiguredURL() {
 }
 
 // loginsTable shows the URLs with which agents and commands reach a Goal. It is empty unless that is in PostgreSQL.
-func (e *env) loginsTable(g globals, health cutover.Health) screen.Table {
+func (e *env) loginsTable(g globals, health health.Health) screen.Table {
 	t := screen.Pairs("LOGINS")
 	recorded := e.recordedServer(g)
 	if recorded == "" {
@@ -80,14 +80,14 @@ func (e *env) loginsTable(g globals, health cutover.Health) screen.Table {
 	}
 	own := login.Known{Given: g.postgres, Recorded: recorded}.Choose(login.Write).URL
 	commands := own + " (" + string(login.SourceOf(own)) + ")"
-	user := plain.CurrentUser()
+	user := hook.CurrentUser()
 	hooks := user.Server(recorded) + " (" + string(login.Hook) + ")"
 	if user.Consented() && !health.Shared.Reach.UnderExec {
 		t.Add("agents", hooks)
 	} else {
 		t.Add("agents", "the URL that exec or their gateway was given, or else "+user.Server(recorded))
 	}
-	if plain.HasFallenBack(e.stores, own) {
+	if hook.HasFallenBack(e.stores, own) {
 		t.Add("status, backups", hooks)
 		t.Add("moves", commands+", which the server has refused in this environment")
 	} else {

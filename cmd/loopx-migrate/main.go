@@ -10,8 +10,8 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/internal/cli/coprocess"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/system/fscheck"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
-	"github.com/loopx-project/loopx-migrate/internal/system/trial"
 )
 
 // main is the only place that exits, so that every deferred unlock runs.
@@ -19,7 +19,7 @@ func main() { os.Exit(runProgram((*env).runWithHardTimeout)) }
 
 // runProgram passes the command in os.Args to runCommand, and returns the exit status.
 func runProgram(runCommand func(*env, context.Context, []string) int) int {
-	if trial.Serve(os.Args[1:], os.Stdout) {
+	if fscheck.Serve(os.Args[1:], os.Stdout) {
 		return 0
 	}
 	tuneGC()

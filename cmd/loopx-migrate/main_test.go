@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/loopx-project/loopx-migrate/internal/system/fscheck"
 	"github.com/loopx-project/loopx-migrate/internal/system/testlimit"
-	"github.com/loopx-project/loopx-migrate/internal/system/trial"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/nokvtest"
@@ -23,7 +23,7 @@ var update = flag.Bool("update", false, "rewrite the golden parts of testdata/sc
 func TestMain(m *testing.M) {
 	nokvtest.Child()
 	// The program tests locks by starting its executable, whatever name it was run by.
-	if len(os.Args) == 3 && !strings.HasPrefix(os.Args[1], "-test.") && trial.Serve(os.Args[1:], os.Stdout) {
+	if len(os.Args) == 3 && !strings.HasPrefix(os.Args[1], "-test.") && fscheck.Serve(os.Args[1:], os.Stdout) {
 		return
 	}
 	switch name := filepath.Base(os.Args[0]); name {

@@ -13,9 +13,9 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // mistake is a row of testdata/mistakes.md.
@@ -68,7 +68,7 @@ var (
 // told is the row of a mistake that was made.
 func told(ts *testscript.TestScript, args []string) mistake {
 	printed := ts.ReadFile("stderr")
-	row := mistake{script: ts.Name(), chapter: ts.Getenv("CHAPTER"), name: args[1], typed: code(screen.Shell(args[2:]))}
+	row := mistake{script: ts.Name(), chapter: ts.Getenv("CHAPTER"), name: args[1], typed: code(cmdline.Shell(args[2:]))}
 	if found := foundText.FindStringSubmatch(printed); found != nil {
 		row.said = regexp.MustCompile(`\n +`).ReplaceAllString(found[1]+found[3], "<br>") + fmt.Sprintf(" (`%s`, exit %s)", found[2], args[0])
 	} else {

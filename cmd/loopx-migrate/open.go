@@ -7,15 +7,17 @@ import (
 	"path/filepath"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/follow"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/coprocess"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
-	"github.com/loopx-project/loopx-migrate/internal/stores/hiddenstore"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/engine/follow"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/format/registry"
+	"github.com/loopx-project/loopx-migrate/internal/goal/hiddenstore"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // openGoal returns the Goal that the flags select. The Goal is looked up on first use, since some commands
@@ -38,7 +40,7 @@ func (e *env) openGoal(g globals) (goal *migrate.Goal, err error) {
 		return nil, refusal
 	}
 	if err == nil && g.LoopX && goal.Flow.Registration.Path == "" {
-		return nil, usageError(goals.RegistryOpen, "--loopx needs --registry: LoopX finds the Goal through it")
+		return nil, usageError(locate.RegistryOpen, "--loopx needs --registry: LoopX finds the Goal through it")
 	}
 	if isMissingRegistry(g.Choice, err) {
 		err = translateMissingGoalError(g.Choice, err)
@@ -54,10 +56,10 @@ func (e *env) openGoal(g globals) (goal *migrate.Goal, err error) {
 }
 
 // openGoalSet returns all Goals of the registry or runtime root that the flags select.
-func (e *env) openGoalSet(g globals) (*goals.Set, error) {
-	set, err := goals.Open(g.Choice, e.readSurroundings)
+func (e *env) openGoalSet(g globals) (*locate.Set, error) {
+	set, err := locate.Open(g.Choice, e.readSurroundings)
 	if project := e.defaultToEnclosingProject(g.Choice); err != nil && project != g.Choice {
-		set, err = goals.Open(project, e.readSurroundings)
+		set, err = locate.Open(project, e.readSurroundings)
 	}
 	if err != nil {
 		if isMissingRegistry(g.Choice, err) {
@@ -69,13 +71,13 @@ func (e *env) openGoalSet(g globals) (*goals.Set, error) {
 	return set, nil
 }
 
-func isMissingRegistry(c goals.Choice, err error) bool {
-	return err != nil && c.Registry == "" && hold.AsRefusal(err).Reason == goals.RootOpen
+func isMissingRegistry(c locate.Choice, err error) bool {
+	return err != nil && c.Registry == "" && failure.AsRefusal(err).Reason == locate.RootOpen
 }
 
 // translateMissingGoalError converts the API's error for a Goal that cannot be located to the reason code
 // that the command line has always reported for it.
-func translateMissingGoalError(c goals.Choice, err error) error {
+func translateMissingGoalError(c locate.Choice, err error) error {
 	if c.GoalID == "" || c.LoopX {
 		_, err = c.Home()
 	}
@@ -84,7 +86,7 @@ func translateMissingGoalError(c goals.Choice, err error) error {
 
 // printGoalLocation says where the Goal was found, unless the flags or the working directory make that
 // obvious.
-func (e *env) printGoalLocation(g globals, found goals.Choice, project string) {
+func (e *env) printGoalLocation(g globals, found locate.Choice, project string) {
 	around, err := e.readSurroundings()
 	if err != nil || g.output == outputJSON || e.cache.locationShown || g.GoalID != "" || g.Registry != "" || g.RuntimeRoot != "" {
 		return
@@ -99,7 +101,7 @@ func (e *env) printGoalLocation(g globals, found goals.Choice, project string) {
 		said = "Using the Goal " + found.GoalID + " of " + place + "."
 	}
 	e.cache.locationShown = true
-	_, _ = fmt.Fprintln(e.stderr, screen.Prose(e.stderr, screen.Clean(said))) // a closed stderr must not stop the command
+	_, _ = fmt.Fprintln(e.stderr, screen.Prose(e.stderr, human.Clean(said))) // a closed stderr must not stop the command
 }
 
 // openFlow returns the engine for the Goal that the flags select. It refuses a Goal whose store the registry hides.
@@ -113,7 +115,7 @@ func (e *env) openFlow(g globals) (*cutover.Flow, error) {
 
 // disposableFlow returns the engine for a disposable copy of a Goal. No agent works on it, so LoopX does not
 // check it.
-func (e *env) disposableFlow(g globals, h goals.Home) *cutover.Flow {
+func (e *env) disposableFlow(g globals, h locate.Home) *cutover.Flow {
 	flow := e.configureGoal(g, migrate.At(h, g.options())).Flow
 	flow.LoopX = nil
 	return flow
@@ -139,20 +141,20 @@ func (e *env) optionsWithLocation(g globals) migrate.Options {
 func (e *env) configureGoal(g globals, goal *migrate.Goal) *migrate.Goal {
 	e.progress.Mode(g.progress) // "none" for the demo's disposable Goal
 	flow := goal.Flow
-	h := goals.Home{Place: flow.Place, Registration: flow.Registration}
+	h := locate.Home{Place: flow.Place, Registration: flow.Registration}
 	g.GoalID = h.Place.GoalID()
 	flow.Stores, flow.Probes, flow.Clock, flow.Watch = e.storesForGoal(h.Place), e.writerProbes(g, h), e.now, e.goalProgressCallback(h.Place)
 	flow.Principal, flow.LoopX = g.principalName, g.installation.In(h.Registration.Project)
 	if e.getenv(coprocess.FleetVariable) != "" {
 		flow.LoopX = flow.LoopX.ForFleet()
 	}
-	goal.OnWait, goal.OnFollow = e.progress.Say, func(s follow.Stand) { e.progress.Watch(view.Following(s)) }
+	goal.OnWait, goal.OnFollow = e.progress.Say, func(s follow.Stand) { e.progress.Watch(render.Following(s)) }
 	return goal
 }
 
 // withGoalLocation makes the commands in a Goal's warnings name where it was found, since two projects can use one id.
 // The health in JSON has no paths.
-func (e *env) withGoalLocation(ctx context.Context, at goals.Choice) context.Context {
+func (e *env) withGoalLocation(ctx context.Context, at locate.Choice) context.Context {
 	if e.parent != nil {
 		return e.parent.withGoalLocation(ctx, at)
 	}
@@ -160,9 +162,9 @@ func (e *env) withGoalLocation(ctx context.Context, at goals.Choice) context.Con
 	case e.outputMode == outputJSON:
 		return ctx
 	case at.Registry != "":
-		return screen.WithLocation(ctx, []string{"--registry=" + at.Registry})
+		return cmdline.WithLocation(ctx, []string{"--registry=" + at.Registry})
 	case at.RuntimeRoot != "":
-		return screen.WithLocation(ctx, []string{"--runtime-root=" + at.RuntimeRoot})
+		return cmdline.WithLocation(ctx, []string{"--runtime-root=" + at.RuntimeRoot})
 	}
 	return ctx
 }

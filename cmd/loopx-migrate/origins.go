@@ -6,9 +6,9 @@ import (
 	"io/fs"
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
 )
 
 // reasonsAboutLocation are the codes of failures that a wrong registry, runtime root or Goal id can cause.
@@ -18,7 +18,7 @@ var reasonsAboutLocation = []string{
 }
 
 // nameOriginsOfLocation adds to a failure which variables or files have chosen the Goal's location.
-func (e *env) nameOriginsOfLocation(a *answer.Answer) {
+func (e *env) nameOriginsOfLocation(a *output.Answer) {
 	if !slices.Contains(reasonsAboutLocation, a.Refusal.Reason) {
 		return
 	}
@@ -41,7 +41,7 @@ func (e *env) nameOriginsOfLocation(a *answer.Answer) {
 }
 
 // explainRegistry gives the failure of a registry the remedy for the way in which that registry was chosen.
-func (e *env) explainRegistry(refusal *hold.Refusal) {
+func (e *env) explainRegistry(refusal *failure.Refusal) {
 	lacksGoal := refusal.Reason == "goal_not_registered"
 	if refusal.Remedy != "" || (!lacksGoal && refusal.Reason != "registry_unreadable") {
 		return
@@ -53,7 +53,7 @@ func (e *env) explainRegistry(refusal *hold.Refusal) {
 	case isDefault && e.getenv("LOOPX_REGISTRY") != "":
 		refusal.Remedy = "correct or unset LOOPX_REGISTRY"
 	case isDefault && lacksGoal:
-		if set, err := goals.Open(e.globals.Choice, e.readSurroundings); err == nil {
+		if set, err := locate.Open(e.globals.Choice, e.readSurroundings); err == nil {
 			refusal.Remedy = "check the id. This command has read " + e.shortenPath(set.Choice.Registry) +
 				"; for another project's Goal, run it in that project's folder, or give --registry"
 		}

@@ -7,27 +7,27 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // overview runs if no command is given. It is status --all for the enclosing project, or else for the whole
 // machine.
-func (e *env) overview(ctx context.Context, _ *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) overview(ctx context.Context, _ *cli.Context, g globals) (*output.Answer, error) {
 	if g.output == outputJSON { // in a script, a missing command is a mistake
 		return nil, usageError("command_required", "no command was given; see loopx-migrate --help")
 	}
 	g.GoalID, g.StateFile = "", ""
 	selected, others, err := e.selectGoals(e.defaultToEnclosingProject(g.Choice))
-	if err != nil && hold.AsRefusal(err).Reason != goals.RootOpen {
+	if err != nil && failure.AsRefusal(err).Reason != locate.RootOpen {
 		return nil, err
 	}
 	e.typed = cmdline.New("status").WithGlobalsOf(e.typed)
 	if len(selected) == 0 {
-		a := &answer.Answer{
-			Status:   answer.Done,
+		a := &output.Answer{
+			Status:   output.Done,
 			Next:     []string{"demo"},
 			Alone:    true,
 			Sentence: "No LoopX Goal was found. Run this in a project, or give --registry.",

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
@@ -86,5 +86,5 @@ func TestAdviceNeverAttests(t *testing.T) {
 	}
 	// A program is told every flag, beside what a person must do first.
 	combinedIn(l, l.Home).RunCLI("cutover --to sqlite --output json").Want(t, 3).
-		WantMatch(t, answer.Schema, `"--writers-stopped"`, `"need": "stop every writer`)
+		WantMatch(t, output.Schema, `"--writers-stopped"`, `"need": "stop every writer`)
 }

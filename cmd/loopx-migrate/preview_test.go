@@ -14,18 +14,18 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // changingCommands returns the commands that take --execute, by their full names.
-func changingCommands(commands []cmdline.Command, parent string) map[string]cmdline.Command {
-	all := map[string]cmdline.Command{}
+func changingCommands(commands []argparse.Command, parent string) map[string]argparse.Command {
+	all := map[string]argparse.Command{}
 	for _, c := range commands {
-		if slices.ContainsFunc(c.Flags, func(f cmdline.Flag) bool { return f.Name == "execute" }) {
+		if slices.ContainsFunc(c.Flags, func(f argparse.Flag) bool { return f.Name == "execute" }) {
 			all[parent+c.Name] = c
 		}
 		maps.Copy(all, changingCommands(c.Commands, c.Name+" "))

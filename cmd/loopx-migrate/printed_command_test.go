@@ -8,11 +8,11 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 func TestSwitchWithAValueIsAdvisedLikeThePlainOne(t *testing.T) {
@@ -76,7 +76,7 @@ func TestPrintedLinesNameWhatAServerNeeds_Slow(t *testing.T) {
 	e := newEnv("loopx-migrate", io.Discard, io.Discard)
 	e.run(t.Context(), e2e.WithArgs(bare, "status"))
 	t.Chdir(t.TempDir())
-	pasted(e2e.WithArgs(bare, e.commandFormatter().Spell(cutover.Request{Command: "export", Store: identity})...))
+	pasted(e2e.WithArgs(bare, e.commandFormatter().Spell(request.Request{Command: "export", Store: identity})...))
 
 	admin := []string{"--postgres=" + s.URLForRole(pgtest.Admin)}
 	roles := []string{"--runtime-role", s.Operator + "_rt", "--operator-role", s.Operator + "_op"}

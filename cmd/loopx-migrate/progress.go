@@ -3,25 +3,25 @@ package main
 import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/view"
 )
 
 // progressCallback returns a callback that displays the progress of work on a standalone store or a
 // disposable copy.
-func (e *env) progressCallback() func(side.Progress) {
-	var p view.Progress
-	return func(s side.Progress) { e.progress.Watch(p.Sign(s)) }
+func (e *env) progressCallback() func(progress.Report) {
+	var p render.Progress
+	return func(s progress.Report) { e.progress.Watch(p.Sign(s)) }
 }
 
 // goalProgressCallback returns a callback that displays this command's progress on the Goal at place.
-func (e *env) goalProgressCallback(place authority.Place) func(side.Progress) {
-	p := view.Progress{Rows: e.knownCommitCount(place)}
+func (e *env) goalProgressCallback(place authority.Place) func(progress.Report) {
+	p := render.Progress{Rows: e.knownCommitCount(place)}
 	if e.typed.Has("execute") && e.declared.ShowsSteps {
 		p.Command, p.Look = e.typed.Name(), fence.WatchSelector(place)
 	}
-	return func(s side.Progress) { e.progress.Watch(p.Sign(s)) }
+	return func(s progress.Report) { e.progress.Watch(p.Sign(s)) }
 }
 
 // knownCommitCount returns a lower bound for the number of the Goal's commits, from --through or the

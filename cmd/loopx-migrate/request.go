@@ -7,22 +7,22 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/coprocess"
-	"github.com/loopx-project/loopx-migrate/internal/cli/request"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
-	"github.com/loopx-project/loopx-migrate/qualify"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/selftest/qualify"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // newMutatingAction is newAction for a command that can change something. It first parses the flags into a
 // request.
-func (e *env) newMutatingAction(run func(context.Context, *cli.Context, globals, cutover.Request) (*answer.Answer, error)) cli.ActionFunc {
-	return e.newAction(func(ctx context.Context, c *cli.Context, g globals) (*answer.Answer, error) {
+func (e *env) newMutatingAction(run func(context.Context, *cli.Context, globals, request.Request) (*output.Answer, error)) cli.ActionFunc {
+	return e.newAction(func(ctx context.Context, c *cli.Context, g globals) (*output.Answer, error) {
 		r, err := e.parseRequest(c)
 		if err != nil {
 			return nil, err
@@ -32,7 +32,7 @@ func (e *env) newMutatingAction(run func(context.Context, *cli.Context, globals,
 }
 
 // parseRequest reads and validates the flags of a command that can change something.
-func (e *env) parseRequest(c *cli.Context) (cutover.Request, error) {
+func (e *env) parseRequest(c *cli.Context) (request.Request, error) {
 	r, err := request.Read(c.Command.Name, c)
 	for i := range r.Accept {
 		r.Accept[i].Owner = readOwner(c)
@@ -57,7 +57,7 @@ func (e *env) checkFlagCombinations(c *cli.Context) error {
 	if accepting && c.String("reason") == "" {
 		return missingReasonError()
 	}
-	if c.String("owner") == answer.OwnerToFill || c.String("reason") == answer.ReasonToFill {
+	if c.String("owner") == output.OwnerToFill || c.String("reason") == output.ReasonToFill {
 		return unfilledPlaceholdersError()
 	}
 	if (c.String("owner") != "" || c.String("reason") != "") && !accepting {
@@ -68,7 +68,7 @@ func (e *env) checkFlagCombinations(c *cli.Context) error {
 
 // runMigrationCommand previews or executes a migration command. The preview of a move to SQLite warns if
 // LoopX could not open the Goal afterwards with the installed Node.js.
-func (e *env) runMigrationCommand(ctx context.Context, c *cli.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) runMigrationCommand(ctx context.Context, c *cli.Context, g globals, r request.Request) (*output.Answer, error) {
 	goal, err := e.openGoal(g)
 	if err != nil {
 		return nil, err
@@ -87,13 +87,13 @@ func (e *env) runMigrationCommand(ctx context.Context, c *cli.Context, g globals
 }
 
 // runRequest runs a request through the Go API and builds the answer from its result.
-func (e *env) runRequest(ctx context.Context, g globals, r cutover.Request) (*answer.Answer, error) {
+func (e *env) runRequest(ctx context.Context, g globals, r request.Request) (*output.Answer, error) {
 	goal, err := e.openGoal(g)
 	if err != nil {
 		return nil, err
 	}
 	result, err := goal.Run(ctx, r)
-	if r.Command == cutover.CommandFreeze && r.To.Server == "" && result.Plan != nil && result.Plan.Target.Tenant != "" {
+	if r.Command == request.CommandFreeze && r.To.Server == "" && result.Plan != nil && result.Plan.Target.Tenant != "" {
 		r.To.Server, _ = e.commandFormatter().Served() // an earlier import has named it
 	}
 	entersServer := !r.Execute && r.To.Server != "" && e.getenv(coprocess.FleetVariable) == "" // a fleet shows no notes
@@ -105,17 +105,17 @@ func (e *env) runRequest(ctx context.Context, g globals, r cutover.Request) (*an
 	e.showDatabase(a, goal.Flow, r, result)
 	e.showOtherProject(a, goal.Flow, result.Plan)
 	e.showPreviewedEvidence(ctx, a, goal.Flow, r, result)
-	if r.Command == cutover.CommandFreeze && result.Plan != nil {
+	if r.Command == request.CommandFreeze && result.Plan != nil {
 		e.showLaterPrerequisites(a, r, *result.Plan)
 	}
-	if entersServer && result.Plan == nil && err != nil && serversetup.IsNeeded(hold.AsRefusal(err)) {
+	if entersServer && result.Plan == nil && err != nil && serversetup.IsNeeded(failure.AsRefusal(err)) {
 		err = e.showMissingPrerequisites(ctx, g, r, a, err)
 	}
 	return a, err
 }
 
 // resultAnswer records the engine's result in the outcome, and builds its answer.
-func (e *env) resultAnswer(r cutover.Request, result cutover.Result) *answer.Answer {
+func (e *env) resultAnswer(r request.Request, result cutover.Result) *output.Answer {
 	e.outcome.Result = result
 	e.outcome.Notes = slices.Concat(e.outcome.Plan().Notes, result.Notes)
 	if result.Health != nil {
@@ -125,7 +125,7 @@ func (e *env) resultAnswer(r cutover.Request, result cutover.Result) *answer.Ans
 }
 
 // showNotes adds notes to the outcome and to both forms of an answer.
-func (e *env) showNotes(a *answer.Answer, title string, notes []cutover.Note) {
+func (e *env) showNotes(a *output.Answer, title string, notes []cutover.Note) {
 	if len(notes) == 0 {
 		return
 	}
@@ -139,6 +139,6 @@ func (e *env) showNotes(a *answer.Answer, title string, notes []cutover.Note) {
 }
 
 // withExecutionFlags returns the command that executes a previewed plan.
-func withExecutionFlags(preview cmdline.Line, r cutover.Request, digest string) []string {
+func withExecutionFlags(preview cmdline.Line, r request.Request, digest string) []string {
 	return preview.With(cmdline.Separate("operation-id", r.OperationID), cmdline.Separate("plan-digest", digest), cmdline.On("execute")).Argv()
 }

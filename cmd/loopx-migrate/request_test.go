@@ -15,21 +15,21 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/request"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/parity"
 )
 
 // A line that a preview printed is run in another folder, where there is a Goal of the same name: a copy, or
@@ -68,16 +68,16 @@ func TestPreviewedForAnotherFolder(t *testing.T) {
 func TestPreviewedForAnotherDatabase(t *testing.T) {
 	t.Parallel()
 	plan, ran := pgstore.UninstallPlan(), 0
-	administer := func(server string, r cutover.Request) (*answer.Answer, error) {
+	administer := func(server string, r request.Request) (*output.Answer, error) {
 		e := newEnv("loopx-migrate", io.Discard, io.Discard)
 		e.globals.postgres = server
 		return e.previewOrExecuteSQL(r, plan, cmdline.Line{}, func() error { ran++; return nil })
 	}
-	preview, err := administer("postgres://ada@staging/loopx", cutover.Request{OperationID: "op-1"})
+	preview, err := administer("postgres://ada@staging/loopx", request.Request{OperationID: "op-1"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	line := cutover.Request{OperationID: "op-1", Execute: true, PlanDigest: preview.Facts["plan_digest"].(string)}
+	line := request.Request{OperationID: "op-1", Execute: true, PlanDigest: preview.Facts["plan_digest"].(string)}
 	if _, err := administer("postgres://ada@production/loopx", line); err == nil || ran != 0 {
 		t.Errorf("it ran on another server: %v", err)
 	}
@@ -119,8 +119,8 @@ func TestEveryOperationIsReplayedOrAnException_Slow(t *testing.T) {
 	}
 	_, exceptions, _ := strings.Cut(string(manual), "### Repeating a command")
 	exceptions, _, _ = strings.Cut(exceptions, "store no success")
-	takesID := func(c cmdline.Command) bool {
-		return slices.ContainsFunc(c.Flags, func(f cmdline.Flag) bool { return f.Name == "operation-id" })
+	takesID := func(c argparse.Command) bool {
+		return slices.ContainsFunc(c.Flags, func(f argparse.Flag) bool { return f.Name == "operation-id" })
 	}
 	for _, c := range describeProgram(newEnv("loopx-migrate", nil, nil).app()).Commands {
 		if (takesID(c) || slices.ContainsFunc(c.Commands, takesID)) && !slices.Contains(covered, c.Name) && !strings.Contains(exceptions, "`"+c.Name+"`") {
@@ -142,11 +142,11 @@ func joinedBakery(t *testing.T) fixture.Bakery {
 }
 
 // fullRequest fails the test if Request has a field that it leaves unset.
-func fullRequest(t *testing.T) cutover.Request {
-	r := cutover.Request{Command: "cutover", OperationID: "op-1", Execute: true, PlanDigest: "sha256:00", Through: 7,
-		To:     cutover.Target{Kind: "postgresql", Server: "postgres://db/loopx", Tenant: "acme"},
+func fullRequest(t *testing.T) request.Request {
+	r := request.Request{Command: "cutover", OperationID: "op-1", Execute: true, PlanDigest: "sha256:00", Through: 7,
+		To:     request.Target{Kind: "postgresql", Server: "postgres://db/loopx", Tenant: "acme"},
 		Accept: []manifest.Accepted{{Hold: "text_over_500", Record: "todo_1", Owner: "ops", Reason: "it is long"}},
-		Parity: cutover.ParityOptions{MinimumOperations: 3, RequireEventKinds: []string{"a", "b"}, PageSizes: []int{5}},
+		Parity: parity.Options{MinimumOperations: 3, RequireEventKinds: []string{"a", "b"}, PageSizes: []int{5}},
 		Follow: true, For: time.Minute, WritersStopped: true, HandoffMode: "soft_claim", MaxStall: 1500 * time.Millisecond, Wait: time.Hour,
 		UpgradeJournal: true, Demand: hold.Prerequisites{File: "r.json", Required: true, MaxAge: 2 * time.Hour},
 		Principal: "os:ann",
@@ -166,18 +166,18 @@ func TestEveryRequestFieldSurvivesItsSpelling(t *testing.T) {
 	t.Parallel()
 	want := fullRequest(t)
 	for command, spelled := range map[string][]string{"restore": {want.Backup}, "export": {"--to", "backup:" + want.Backup}} {
-		if line := request.Spell(cutover.Request{Command: command, Backup: want.Backup}).Argv(); !slices.Equal(line[1:], spelled) {
+		if line := request.Spell(request.Request{Command: command, Backup: want.Backup}).Argv(); !slices.Equal(line[1:], spelled) {
 			t.Errorf("the backup is spelled %q", line)
 		}
 	}
 	want.Backup = "" // it takes the place of To
 	want.Principal = ""
-	want.To = cutover.Target{} // like the backup, these two are read by each command; see preview_test.go
+	want.To = request.Target{} // like the backup, these two are read by each command; see preview_test.go
 	spelled := request.Spell(want)
-	got := cutover.Request{Command: want.Command}
+	got := request.Request{Command: want.Command}
 	for _, c := range describeProgram(newEnv("loopx-migrate", nil, nil).app()).Commands {
 		own := spelled.WithoutFunc(func(o cmdline.Option) bool {
-			return !slices.ContainsFunc(c.Flags, func(f cmdline.Flag) bool { return f.Name == o.Name })
+			return !slices.ContainsFunc(c.Flags, func(f argparse.Flag) bool { return f.Name == o.Name })
 		})
 		if !own.Has("execute", "check-loopx") {
 			continue
@@ -193,7 +193,7 @@ func TestEveryRequestFieldSurvivesItsSpelling(t *testing.T) {
 	assert.Equal(t, want, got, "no command reads a field")
 }
 
-func withAnyArgument(line cmdline.Line, c cmdline.Command) cmdline.Line {
+func withAnyArgument(line cmdline.Line, c argparse.Command) cmdline.Line {
 	if c.Arguments == "" {
 		return line
 	}
@@ -201,10 +201,10 @@ func withAnyArgument(line cmdline.Line, c cmdline.Command) cmdline.Line {
 }
 
 // readRequest takes a command through both parsers, as the program does, and does not run it.
-func readRequest(t *testing.T, argv []string) (line cmdline.Line, r cutover.Request) {
+func readRequest(t *testing.T, argv []string) (line cmdline.Line, r request.Request) {
 	t.Helper()
 	app := newEnv("loopx-migrate", io.Discard, io.Discard).app()
-	line, err := cmdline.Read(describeProgram(app), argv, nil)
+	line, err := argparse.Read(describeProgram(app), argv, nil)
 	require.NoError(t, err, "%q", argv)
 	command := app.Command(line.Name())
 	if len(line.Words) > 1 {
@@ -222,7 +222,7 @@ var awkwardValues = []string{"--yes", "--", "-", "-h", "--reason=x", "false", "t
 	"two\nlines", "größer", "help", "cutover", "hard_lease"}
 
 // typeAtRandom returns a command with random switches and texts, and the flags that it means.
-func typeAtRandom(rng *rand.Rand, name string, c cmdline.Command) (argv []string, meant map[string]string) {
+func typeAtRandom(rng *rand.Rand, name string, c argparse.Command) (argv []string, meant map[string]string) {
 	argv, meant = withAnyArgument(cmdline.New(name), c).Argv(), map[string]string{}
 	texts := []string{"owner", "reason", "operation-id", "rehearsal", "free", "take", "require-event-kind", "runtime-role"}
 	for _, i := range rng.Perm(len(c.Flags)) {
@@ -231,9 +231,9 @@ func typeAtRandom(rng *rand.Rand, name string, c cmdline.Command) (argv []string
 			value = "text_over_500:" + value
 		}
 		switch {
-		case f.Kind == cmdline.Switch && rng.IntN(2) == 0:
+		case f.Kind == argparse.Switch && rng.IntN(2) == 0:
 			argv = append(argv, "--"+f.Name+"=false")
-		case f.Kind == cmdline.Switch:
+		case f.Kind == argparse.Switch:
 			argv = append(argv, "--"+f.Name+[]string{"", "=true"}[rng.IntN(2)])
 			meant[f.Name] = ""
 		case !slices.Contains(texts, f.Name) && f.Name != "accept":
@@ -275,7 +275,7 @@ func TestAwkwardValuesAndFalseSwitchesSurviveTheRoundTrip(t *testing.T) {
 			printed = withAnyArgument(printed, commands[name])
 		}
 		advised := cmdline.Split(printed.Argv()).Without("yes").With(cmdline.On("confirm"))
-		_, got := readRequest(t, answer.Lines{}.Line(advised.Argv()))
+		_, got := readRequest(t, output.Lines{}.Line(advised.Argv()))
 		if !want.Execute {
 			want.OperationID = "" // each preview has a new one
 		}
@@ -296,10 +296,10 @@ func TestFingerprintKeys(t *testing.T) {
 		t.Errorf("got %v", got)
 	}
 	want = map[string]string{"plan": "p", "place": "", "parity": "", "to": "", "tenant": "", "through": "0"}
-	if got := request.Arguments(cutover.Request{PlanDigest: "p"}); !maps.Equal(got, want) {
+	if got := request.Arguments(request.Request{PlanDigest: "p"}); !maps.Equal(got, want) {
 		t.Errorf("got %v", got)
 	}
-	if got := request.Ignored(cutover.Request{Command: "cutover", UpgradeJournal: true, TakeLead: true, Wait: 1}); !slices.Equal(got, []string{"upgrade-journal", "take-the-lead"}) {
+	if got := request.Ignored(request.Request{Command: "cutover", UpgradeJournal: true, TakeLead: true, Wait: 1}); !slices.Equal(got, []string{"upgrade-journal", "take-the-lead"}) {
 		t.Errorf("ignored: %q", got)
 	}
 }

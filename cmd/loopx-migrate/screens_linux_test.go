@@ -10,12 +10,12 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
+	"github.com/loopx-project/loopx-migrate/internal/status/states"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/position"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 // tourScreens runs commands at a terminal, whatever their exit status, and holds each screen to the rules.
@@ -85,7 +85,7 @@ func TestHelpExplainAndStatesHaveNoJargon(t *testing.T) {
 	program := describeProgram(newEnv("loopx-migrate", nil, nil).app())
 	plainWords(t, "--help", helpText(program, nil)+helpText(program, []string{flagsTopic}))
 	for _, command := range program.Commands {
-		for _, sub := range append(command.Commands, cmdline.Command{}) {
+		for _, sub := range append(command.Commands, argparse.Command{}) {
 			plainWords(t, command.Name+" --help", helpText(program, strings.Fields(command.Name+" "+sub.Name)))
 		}
 	}
@@ -93,7 +93,7 @@ func TestHelpExplainAndStatesHaveNoJargon(t *testing.T) {
 		entry := reason.Of(code)
 		plainWords(t, "explain "+code, entry.Meaning+"\n"+entry.Remedy+"\n"+entry.Summary)
 	}
-	for _, row := range position.PositionsTable() {
+	for _, row := range states.PositionsTable() {
 		plainWords(t, "state "+row.ID, row.Means+"\n"+row.Ways)
 	}
 }

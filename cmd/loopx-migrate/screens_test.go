@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/tools/txtar"
 
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 var (
@@ -177,7 +177,7 @@ func parsePrintedCommands(text string) (count int, err error) {
 		for i, word := range words {
 			words[i] = strings.ReplaceAll(word, "'", "")
 		}
-		if _, failed := cmdline.Read(program, words, func(string) []cmdline.Candidate { return nil }); failed != nil {
+		if _, failed := argparse.Read(program, words, func(string) []argparse.Candidate { return nil }); failed != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", match[0], failed))
 		}
 	}

@@ -17,12 +17,12 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/config"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/store/filestore"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/store/filestore"
 )
 
 func TestScripts(t *testing.T) {
@@ -176,8 +176,8 @@ func nextRuns(ts *testscript.TestScript, said string) {
 			}
 		}
 		out, err := shell.CombinedOutput()
-		kind := hold.Kind(shell.ProcessState.ExitCode())
-		isRefusal := hold.KindRefused <= kind && kind <= hold.KindUnreachable
+		kind := failure.Kind(shell.ProcessState.ExitCode())
+		isRefusal := failure.KindRefused <= kind && kind <= failure.KindUnreachable
 		if err != nil && !isRefusal {
 			ts.Fatalf("%s ends with %v\n%s", next, err, out)
 		}

@@ -3,11 +3,11 @@ package main
 import (
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
-	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // urlFlags are the flags that can take a connection string.
@@ -33,15 +33,15 @@ func checkTypedURLs(line cmdline.Line, declared *command) error {
 // checkServerURL refuses a URL that names no server, or has a password that is not concealed. source is the flag,
 // variable or file that gives it.
 func checkServerURL(source, url string) error {
-	at, err := store.Parse(url)
+	at, err := stores.Parse(url)
 	switch {
 	case err == nil && at.Server == "":
 		return usageError("flag_value", "%s must name a server: postgres://HOST/DATABASE", source)
-	case err != nil && hold.AsRefusal(err).Reason == "store_url_invalid":
-		_, cause := pgurl.Parse(url) // store.Parse would suggest other kinds of store
+	case err != nil && failure.AsRefusal(err).Reason == "store_url_invalid":
+		_, cause := pgurl.Parse(url) // stores.Parse would suggest other kinds of store
 		return malformedURLError(source, cause)
-	case err != nil && hold.AsRefusal(err).Reason == "password_on_command_line":
-		// store.Parse would suggest the store's name "postgres", which these flags do not take, and a variable
+	case err != nil && failure.AsRefusal(err).Reason == "password_on_command_line":
+		// stores.Parse would suggest the store's name "postgres", which these flags do not take, and a variable
 		// that would make a rehearsal's --server count as production.
 		return usageError("password_on_command_line",
 			"%s holds a password, and a command line is no place for one: move the password to PGPASSWORD or ~/.pgpass", source)

@@ -7,11 +7,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/loopx-project/loopx-migrate/cmd/internal/words"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/argparse"
 	"github.com/loopx-project/loopx-migrate/internal/cli/config"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
+	"github.com/loopx-project/loopx-migrate/internal/store/login"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // childEnvironment returns this process's environment without the variables that set global flags. A child
@@ -37,20 +37,20 @@ func globalFlagNames() (names []string) {
 }
 
 // describeProgram converts the app to the description that package cmdline needs, and adds the help topics.
-func describeProgram(app *cli.App) cmdline.Command {
-	program := words.Describe(app, examples)
-	program.Commands = append(program.Commands, cmdline.Command{
+func describeProgram(app *cli.App) argparse.Command {
+	program := argparse.Describe(app, examples)
+	program.Commands = append(program.Commands, argparse.Command{
 		Name:    flagsTopic,
 		Summary: "what goes with every command",
 		Hidden:  true,
 	},
-		cmdline.Command{Name: commandsTopic, Summary: "all commands", Hidden: true})
+		argparse.Command{Name: commandsTopic, Summary: "all commands", Hidden: true})
 	return program
 }
 
 // configuredFlags returns the global flags that the environment or a configuration file sets, except those
 // that were typed.
-func (e *env) configuredFlags(program cmdline.Command, given cmdline.Line) (words []string, err error) {
+func (e *env) configuredFlags(program argparse.Command, given cmdline.Line) (words []string, err error) {
 	typed := func(name string) (value string, typed bool) { return given.Value(name), given.Has(name) }
 	set, err := config.Settings(config.Files(program.Name), e.getenv, globalFlagNames(), typed)
 	if err != nil {
@@ -77,7 +77,7 @@ func (e *env) configuredFlags(program cmdline.Command, given cmdline.Line) (word
 			err = checkServerURL(s.From, s.Value) // reported last, since a later setting may ask for JSON
 		}
 		e.origins[s.Flag] = s.From
-		i := slices.IndexFunc(program.Flags, func(f cmdline.Flag) bool { return f.Name == s.Flag })
+		i := slices.IndexFunc(program.Flags, func(f argparse.Flag) bool { return f.Name == s.Flag })
 		if wrong, _ := program.Flags[i].Check(s.Value); wrong != "" {
 			return nil, usageError("flag_value", "%s is %q and %s", s.From, s.Value, wrong)
 		}

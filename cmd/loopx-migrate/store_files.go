@@ -11,12 +11,12 @@ import (
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/store/filestore"
-	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/filestore"
+	"github.com/loopx-project/loopx-migrate/internal/store/sqlitestore"
 )
 
 // localStoreFiles says, for each kind of local store, how LoopX names its files and how to read a file's Goal id.
@@ -32,10 +32,10 @@ var localStoreFiles = map[authority.Kind]struct {
 // selectGoalOfStores prepares a command that reads the stores at some URLs. If nothing else selects a Goal, it selects
 // the only one of a store that is given by its path. It refuses such a store if it lacks the Goal or its identity file.
 func (e *env) selectGoalOfStores(ctx context.Context, g globals, urls ...string) (globals, error) {
-	var byPath []store.Location
+	var byPath []stores.Location
 	selected := g.GoalID != "" || e.isInProject(g.Choice)
 	for _, url := range urls {
-		at, err := store.Parse(url)
+		at, err := stores.Parse(url)
 		switch {
 		case err != nil: // resolveStoreURL expands or reports it
 		case at.Own():
@@ -70,13 +70,13 @@ func (e *env) selectGoalOfStores(ctx context.Context, g globals, urls ...string)
 }
 
 // isInProject reports whether the flags, the environment or the working directory say where the Goals are.
-func (e *env) isInProject(c goals.Choice) bool {
+func (e *env) isInProject(c locate.Choice) bool {
 	return c.RuntimeRoot != "" || e.defaultToEnclosingProject(c).Registry != "" || e.getenv("LOOPX_REGISTRY") != ""
 }
 
 // chooseStoredGoal returns the Goal of the first store that has exactly one. It returns "" if a store has the machine's
 // only Goal, which is then opened as usual, so that its grants apply.
-func (e *env) chooseStoredGoal(ctx context.Context, g globals, stores []store.Location) (string, error) {
+func (e *env) chooseStoredGoal(ctx context.Context, g globals, stores []stores.Location) (string, error) {
 	var machines string
 	if goal, err := migrate.Open(e.optionsWithLocation(g)); err == nil {
 		machines = goal.Found.GoalID
@@ -94,13 +94,13 @@ func (e *env) chooseStoredGoal(ctx context.Context, g globals, stores []store.Lo
 			return ids[0], authority.CheckGoalID(ids[0])
 		}
 	}
-	return "", usageError(goals.GoalOpen, "the folder holds %s; choose one with --goal-id", nameGoals(ids))
+	return "", usageError(locate.GoalOpen, "the folder holds %s; choose one with --goal-id", nameGoals(ids))
 }
 
 // explainStoreWithoutGoal returns the error for a path at which no Goal was found. readErr is nil for a folder without
 // such stores.
-func explainStoreWithoutGoal(ctx context.Context, at store.Location, readErr error) error {
-	other := store.Location{Kind: authority.KindFile, Path: at.Path}
+func explainStoreWithoutGoal(ctx context.Context, at stores.Location, readErr error) error {
+	other := stores.Location{Kind: authority.KindFile, Path: at.Path}
 	if at.Kind == authority.KindFile {
 		other.Kind = authority.KindSQLite
 	}
@@ -117,7 +117,7 @@ func explainStoreWithoutGoal(ctx context.Context, at store.Location, readErr err
 const maxStoredGoalID = 4096
 
 // readStoredGoalIDs returns the Goal of a store's file, or the sorted Goals of a folder of such files.
-func readStoredGoalIDs(ctx context.Context, at store.Location) ([]string, error) {
+func readStoredGoalIDs(ctx context.Context, at stores.Location) ([]string, error) {
 	paths, err := listStoreFiles(at)
 	if err != nil {
 		return nil, err
@@ -135,7 +135,7 @@ func readStoredGoalIDs(ctx context.Context, at store.Location) ([]string, error)
 	return slices.Compact(ids), nil
 }
 
-func listStoreFiles(at store.Location) (paths []string, err error) {
+func listStoreFiles(at stores.Location) (paths []string, err error) {
 	info, err := os.Stat(at.Path)
 	if err != nil {
 		return nil, err
@@ -154,7 +154,7 @@ func listStoreFiles(at store.Location) (paths []string, err error) {
 
 // checkStoreHasGoal refuses a store of other Goals than ref's. The store itself would report that as damage, as LoopX
 // does. That is right only for a file that has this Goal's name.
-func checkStoreHasGoal(ctx context.Context, at store.Location, ref side.Ref) error {
+func checkStoreHasGoal(ctx context.Context, at stores.Location, ref driver.Ref) error {
 	if filepath.Base(ref.Path) == localStoreFiles[at.Kind].nameOf(ref.Goal) && !isMissingFile(ref.Path) {
 		return nil
 	}
@@ -166,7 +166,7 @@ func checkStoreHasGoal(ctx context.Context, at store.Location, ref side.Ref) err
 }
 
 // checkIdentityFile refuses a journal that was copied without its identity file.
-func checkIdentityFile(ref side.Ref) error {
+func checkIdentityFile(ref driver.Ref) error {
 	info, err := os.Stat(ref.Path)
 	isJournal := ref.Kind == authority.KindFile && err == nil && info.Mode().IsRegular()
 	if isJournal && isMissingFile(ref.IdentityFile) {
@@ -177,8 +177,8 @@ func checkIdentityFile(ref side.Ref) error {
 }
 
 // refuseStoreFile returns a refusal that has the same facts in JSON as a store's own error.
-func refuseStoreFile(kind authority.Kind, reason, field, sentence string) *hold.Refusal {
-	refusal := hold.Refuse(hold.KindRefused, reason, "%s", sentence)
+func refuseStoreFile(kind authority.Kind, reason, field, sentence string) *failure.Refusal {
+	refusal := failure.Refuse(failure.KindRefused, reason, "%s", sentence)
 	refusal.Err = &authority.Error{Verb: "open", Kind: kind, Class: authority.ClassMissing, Field: field, Detail: sentence}
 	return refusal
 }

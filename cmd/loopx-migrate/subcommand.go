@@ -4,15 +4,15 @@ import (
 	"context"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // dialogEnv gives dialogs and batches their access to this program.
@@ -33,7 +33,7 @@ func (e *env) dialogEnv(g globals) *dialog.Env {
 			g.Choice = s.Choice
 			return e.openFlow(g)
 		},
-		IsDefaultGoal: func(choice goals.Choice) bool {
+		IsDefaultGoal: func(choice locate.Choice) bool {
 			goal, err := migrate.Open(e.optionsWithLocation(e.globals))
 			return err == nil && goal.Found == choice && len(e.findUnlistedProject(e.globals.Choice)) == 0
 		},
@@ -77,7 +77,7 @@ func (e *env) shareLoopX(ctx context.Context) (_ context.Context, end func()) {
 	ctx, endLoopX := check.Share(ctx)
 	return ctx, func() {
 		if err := endLoopX(); err != nil {
-			e.progress.Warn("Warning: could not clean up after LoopX: " + hold.FirstLine(err))
+			e.progress.Warn("Warning: could not clean up after LoopX: " + failure.FirstLine(err))
 		}
 	}
 }

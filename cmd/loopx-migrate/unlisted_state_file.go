@@ -6,17 +6,18 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/format/registry"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
-func (e *env) findUnlistedFiles(c goals.Choice) []discovery.UnlistedFile {
+func (e *env) findUnlistedFiles(c locate.Choice) []discovery.UnlistedFile {
 	around, err := e.readSurroundings()
 	if err != nil {
 		return nil
@@ -26,25 +27,25 @@ func (e *env) findUnlistedFiles(c goals.Choice) []discovery.UnlistedFile {
 
 // findUnlistedFilesNearby returns the unlisted state files of the enclosing project, unless c or LOOPX_REGISTRY says
 // where to look for Goals.
-func (e *env) findUnlistedFilesNearby(c goals.Choice) []discovery.UnlistedFile {
+func (e *env) findUnlistedFilesNearby(c locate.Choice) []discovery.UnlistedFile {
 	if c.Registry != "" || c.RuntimeRoot != "" || e.getenv("LOOPX_REGISTRY") != "" {
 		return nil
 	}
 	// A Goal whose store is here is found through the runtime root, or was handed over.
-	return slices.DeleteFunc(e.findUnlistedFiles(goals.Choice{}), func(f discovery.UnlistedFile) bool {
+	return slices.DeleteFunc(e.findUnlistedFiles(locate.Choice{}), func(f discovery.UnlistedFile) bool {
 		return f.HasStore
 	})
 }
 
 // blameUnlistedFile replaces the error of a Goal that was not found, if the user must have meant an unlisted state
 // file. It keeps the reason code and the exit status.
-func (e *env) blameUnlistedFile(c goals.Choice, err error) error {
+func (e *env) blameUnlistedFile(c locate.Choice, err error) error {
 	if err == nil {
 		return nil
 	}
-	refusal := hold.AsRefusal(err)
-	_, isAmbiguous := errors.AsType[*goals.Several](err)
-	codes := []string{goals.GoalOpen, goals.RootOpen, goals.RegistryOpen, "goal_not_registered", "two_state_files"}
+	refusal := failure.AsRefusal(err)
+	_, isAmbiguous := errors.AsType[*locate.Several](err)
+	codes := []string{locate.GoalOpen, locate.RootOpen, locate.RegistryOpen, "goal_not_registered", "two_state_files"}
 	needsNoRegistry := c.RuntimeRoot != "" && c.Registry == ""
 	if !slices.Contains(codes, refusal.Reason) || needsNoRegistry || (isAmbiguous && c.StateFile == "") {
 		return err
@@ -57,7 +58,7 @@ func (e *env) blameUnlistedFile(c goals.Choice, err error) error {
 
 // findUnlistedProject returns the state files of the enclosing project if it has no registry, and c selects no Goal.
 // LoopX's defaults then lead to the Goals of other projects.
-func (e *env) findUnlistedProject(c goals.Choice) []discovery.UnlistedFile {
+func (e *env) findUnlistedProject(c locate.Choice) []discovery.UnlistedFile {
 	around, err := e.readSurroundings()
 	if err != nil || c.GoalID != "" || c.StateFile != "" {
 		return nil
@@ -81,13 +82,13 @@ func (e *env) printUnlistedFiles(g globals, chosen string) {
 		return
 	}
 	for _, file := range e.findUnlistedFilesNearby(g.Choice) {
-		text := screen.Prose(e.stderr, screen.Clean(view.Sentence(e.describeWithAdvice(file))))
+		text := screen.Prose(e.stderr, human.Clean(render.Sentence(e.describeWithAdvice(file))))
 		_, _ = fmt.Fprintln(e.stderr, text) // a closed stderr must not stop the command
 	}
 }
 
-func (e *env) refuseUnlistedFile(kind hold.Kind, code string, file discovery.UnlistedFile) error {
-	return hold.Refuse(kind, code, "%s", describeUnlistedFile(file)).WithRemedy(e.adviseOnUnlistedFile(file))
+func (e *env) refuseUnlistedFile(kind failure.Kind, code string, file discovery.UnlistedFile) error {
+	return failure.Refuse(kind, code, "%s", describeUnlistedFile(file)).WithRemedy(e.adviseOnUnlistedFile(file))
 }
 
 func describeUnlistedFile(file discovery.UnlistedFile) string {
@@ -95,7 +96,7 @@ func describeUnlistedFile(file discovery.UnlistedFile) string {
 }
 
 func (e *env) describeWithAdvice(file discovery.UnlistedFile) string {
-	advice := view.Sentence(e.adviseOnUnlistedFile(file))
+	advice := render.Sentence(e.adviseOnUnlistedFile(file))
 	return describeUnlistedFile(file) + ". " + strings.TrimSuffix(advice, ".")
 }
 
@@ -117,5 +118,5 @@ func (e *env) adviseOnUnlistedFile(file discovery.UnlistedFile) string {
 	if around, err := e.readSurroundings(); err != nil || around.Folder != file.Project {
 		where = "in " + e.shortenPath(file.Project) + ", "
 	}
-	return where + "register it with LoopX 1.2.0, since current releases refuse to: `" + screen.Shell(connect) + "`"
+	return where + "register it with LoopX 1.2.0, since current releases refuse to: `" + cmdline.Shell(connect) + "`"
 }

@@ -4,15 +4,16 @@ import (
 	"context"
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
-	"github.com/loopx-project/loopx-migrate/internal/goal/health"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/status/health"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 // showWorkAtRiskIfUnchanged completes the answer of a command that has found nothing to do. h is the Goal's health.
-func showWorkAtRiskIfUnchanged(a *answer.Answer, h cutover.Health) {
+func showWorkAtRiskIfUnchanged(a *output.Answer, h health.Health) {
 	warnings := health.DescribeWorkAtRisk(h)
 	if warnings == nil {
 		return
@@ -32,7 +33,7 @@ func showWorkAtRiskIfUnchanged(a *answer.Answer, h cutover.Health) {
 }
 
 // examineWorkAtRisk does the same for a command that has not examined the Goals' health. statusFlags select them.
-func examineWorkAtRisk(ctx context.Context, a *answer.Answer, flows []*cutover.Flow, statusFlags ...string) {
+func examineWorkAtRisk(ctx context.Context, a *output.Answer, flows []*cutover.Flow, statusFlags ...string) {
 	var warnings []string
 	for _, flow := range flows {
 		status, _ := flow.Status(ctx) // a Goal that cannot be examined has no such warning
@@ -47,10 +48,10 @@ func examineWorkAtRisk(ctx context.Context, a *answer.Answer, flows []*cutover.F
 }
 
 // showWarnings also withdraws the remedy that nothing has to be done.
-func showWarnings(a *answer.Answer, warnings []string) {
+func showWarnings(a *output.Answer, warnings []string) {
 	var t screen.Table
 	for _, warning := range warnings {
-		t.Add(screen.WarningLabel, warning)
+		t.Add(human.WarningLabel, warning)
 	}
 	a.Show(t)
 	if a.Refusal != nil && a.Refusal.Remedy == reason.NothingToDo {
@@ -59,8 +60,8 @@ func showWarnings(a *answer.Answer, warnings []string) {
 }
 
 // leadToStatus makes status the first step.
-func leadToStatus(a *answer.Answer, flags ...string) {
-	status := answer.NextStep{
+func leadToStatus(a *output.Answer, flags ...string) {
+	status := output.NextStep{
 		Argv: append([]string{"status"}, flags...),
 		Need: "read the warning before agents write again",
 	}
@@ -76,6 +77,6 @@ func leadToStatus(a *answer.Answer, flags ...string) {
 }
 
 // beginsWithPlainStatus reports whether the first step is status, with nothing to do before it.
-func beginsWithPlainStatus(steps []answer.NextStep) bool {
+func beginsWithPlainStatus(steps []output.NextStep) bool {
 	return len(steps) > 0 && steps[0].Argv[0] == "status" && steps[0].Need == ""
 }

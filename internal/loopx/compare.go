@@ -7,8 +7,8 @@ import (
 	"unicode"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
 )
 
 // ListedFields are the fields of a Todo that a listing must show as they are stored.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
+	"github.com/loopx-project/loopx-migrate/internal/format/registry"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
-	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
 const stateFile = "ACTIVE_GOAL_STATE.md"
@@ -74,7 +74,7 @@ func (c Copy) buildRegistry(source []byte) ([]byte, error) {
 	for key, path := range c.EventLogs {
 		entry[key] = path
 	}
-	registered, _ := legacy.RegistryEntry(source, goal, "/") // it was found just now
+	registered, _ := markdown.RegistryEntry(source, goal, "/") // it was found just now
 	for _, agent := range c.Agents {
 		if !slices.Contains(registered.Agents, agent) {
 			registered.Agents = append(registered.Agents, agent)

@@ -13,8 +13,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
 	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 //go:embed sitecustomize.py

@@ -9,19 +9,21 @@ import (
 	"strings"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/beside"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/engine/prune"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/records"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/status/health"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -34,9 +36,9 @@ type Env struct {
 	// OpenFlow returns the engine for a command's Goal.
 	OpenFlow func(*Command) (*cutover.Flow, error)
 	// IsDefaultGoal reports whether the typed global flags select a Goal. SelectGoals returns what they select with --all.
-	IsDefaultGoal    func(goals.Choice) bool
+	IsDefaultGoal    func(locate.Choice) bool
 	SelectGoals      func() (selected, others []discovery.Found, err error)
-	NoteOtherProject func(goals.Home) []cutover.Note
+	NoteOtherProject func(locate.Home) []cutover.Note
 	ShortenPath      func(string) string
 	LoopX            *loopx.Installation
 	Servers          *serversetup.Examiner
@@ -46,8 +48,8 @@ type Env struct {
 // Command is a command that is run for the operator.
 type Command struct {
 	Line   cmdline.Line
-	Choice goals.Choice // selects the Goal; the first run fills in the defaults
-	Set    *goals.Set   // the registry, if it need not be read again
+	Choice locate.Choice // selects the Goal; the first run fills in the defaults
+	Set    *locate.Set   // the registry, if it need not be read again
 
 	env *Env
 	// What the preview has assumed and the dialog must still ask about: a handoff mode, and the codes of the
@@ -59,7 +61,7 @@ type Command struct {
 }
 
 // NewCommand returns the typed command for a Goal, without the named flags. set may be nil.
-func (e *Env) NewCommand(choice goals.Choice, set *goals.Set, omitted ...string) *Command {
+func (e *Env) NewCommand(choice locate.Choice, set *locate.Set, omitted ...string) *Command {
 	return &Command{Line: e.Typed.Without(omitted...), Choice: choice, Set: set, env: e}
 }
 
@@ -100,7 +102,7 @@ func (s *Command) Run(ctx context.Context) *Outcome {
 func (s *Command) ExecutePreview(ctx context.Context, preview *Outcome) *Outcome {
 	next := s.Derive(preview.NextLine)
 	next.addFlags(s.Line.Select("details")...)
-	if s.wait > 0 && !next.Line.Has("wait") && preview.Command != cutover.CommandResume {
+	if s.wait > 0 && !next.Line.Has("wait") && preview.Command != request.CommandResume {
 		next.addFlags(cmdline.Attached("wait", s.wait.String()))
 	}
 	return next.Run(ctx)
@@ -109,18 +111,18 @@ func (s *Command) ExecutePreview(ctx context.Context, preview *Outcome) *Outcome
 // Outcome is what a command has found or done. Decisions use its fields; the Answer's facts and tables are only for
 // printing. A field is zero if the command has no such value.
 type Outcome struct {
-	*answer.Answer
+	*output.Answer
 	NextLine cmdline.Line   // the command that it advises first
-	Choice   goals.Choice   // the Goal that it has opened
+	Choice   locate.Choice  // the Goal that it has opened
 	Result   cutover.Result // of a command that can change a Goal
-	Health   cutover.Health
+	Health   health.Health
 	Notes    []cutover.Note
 	Database string // the PostgreSQL database that it has used, for the terminal only
 	// TargetServer is the URL of the server that a previewed move goes to, also if an earlier import has named it.
 	TargetServer string
 
 	Store      authority.Kind      // status and inspect: the authority
-	Leftovers  []beside.Leftover   // prune
+	Leftovers  []prune.Leftover    // prune
 	Rehearsal  *evidence.Rehearsal // rehearse
 	Hosts      []string            // pg rotate-identity: those that must adopt afterwards
 	TakeOthers *cmdline.Line       // restore: the command that takes the versions which it did not choose
@@ -133,7 +135,7 @@ type Outcome struct {
 
 // failedOutcome stands for a command that could not be started.
 func failedOutcome(err error) *Outcome {
-	o := &Outcome{Answer: &answer.Answer{}}
+	o := &Outcome{Answer: &output.Answer{}}
 	o.Refuse(err)
 	return o
 }

@@ -8,13 +8,16 @@ import (
 	"strings"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // Options are the flags and streams of a dialog.
@@ -60,7 +63,7 @@ func New(e *Env, o Options) *Dialog {
 
 // Confirm previews and executes the typed command for one Goal, and returns where it found that Goal. An error means
 // that the dialog has ended before the command; the command's own failure is in the answer.
-func (d *Dialog) Confirm(ctx context.Context, goal goals.Choice) (*answer.Answer, goals.Choice, error) {
+func (d *Dialog) Confirm(ctx context.Context, goal locate.Choice) (*output.Answer, locate.Choice, error) {
 	s := d.NewCommand(goal, nil, "confirm", "yes", "owner", "reason")
 	if s.Line.Has("accept") {
 		s.addFlags(d.ownerAndReasonFlags()...)
@@ -80,17 +83,17 @@ func (d *Dialog) Confirm(ctx context.Context, goal goals.Choice) (*answer.Answer
 	}
 	result, err := execute(ctx, s, preview)
 	if err != nil {
-		ended := &answer.Answer{Goal: s.Choice.GoalID, Effect: d.describeChangesMade()}
+		ended := &output.Answer{Goal: s.Choice.GoalID, Effect: d.describeChangesMade()}
 		d.adviseContinuing(ctx, ended, s)
-		if canMoveInstead && hold.AsRefusal(err).Reason == "not_confirmed" {
-			ended.SetNext(answer.NextStep{Argv: move.Argv(), Need: "decide whether the Goal should continue in SQLite"})
+		if canMoveInstead && failure.AsRefusal(err).Reason == "not_confirmed" {
+			ended.SetNext(output.NextStep{Argv: move.Argv(), Need: "decide whether the Goal should continue in SQLite"})
 		}
-		if s.Line.Name() == cutover.CommandPromote && hold.OfPromotion(d.declined.Code) { // it would only ask again
+		if s.Line.Name() == request.CommandPromote && hold.OfPromotion(d.declined.Code) { // it would only ask again
 			ended.SetNext(d.advisePromotionWithEvidence())
 		}
 		return ended, s.Choice, err
 	}
-	if result.Refusal == nil && result.Status != answer.Preview {
+	if result.Refusal == nil && result.Status != output.Preview {
 		result.Tables = d.withoutShownRows(result.Tables)
 	}
 	if d.prompt != nil && result.Refusal == nil {
@@ -100,7 +103,7 @@ func (d *Dialog) Confirm(ctx context.Context, goal goals.Choice) (*answer.Answer
 }
 
 // addChangesMade completes the dialog's last answer with what was printed and changed before it.
-func (d *Dialog) addChangesMade(result *Outcome) *answer.Answer {
+func (d *Dialog) addChangesMade(result *Outcome) *output.Answer {
 	result.Warnings = d.warnings
 	if result.Refusal != nil && d.effect != "" {
 		result.Effect = d.effect + " " + cmp.Or(result.Effect, d.describeWhatIsUnchanged())
@@ -165,10 +168,10 @@ func (d *Dialog) confirmAndExecute(ctx context.Context, s *Command, preview *Out
 // chooseImperative returns the words that ask for a command to be executed.
 func chooseImperative(command string, line cmdline.Line) string {
 	switch {
-	case command == cutover.CommandCompare: // its preview has the verdict already
+	case command == request.CommandCompare: // its preview has the verdict already
 		return "Record this comparison"
 	case command != "hook":
-		return wording.Imperative(command)
+		return render.Imperative(command)
 	case line.Has("remove"):
 		return "Remove the hook"
 	}
@@ -214,7 +217,7 @@ func (d *Dialog) resolveHolds(ctx context.Context, s *Command, preview *Outcome)
 func (d *Dialog) previewAfterReplies(ctx context.Context, s *Command) *Outcome {
 	preview := d.previewWithAssumedAnswers(ctx, s, s.Run(ctx))
 	if len(preview.Tables) > 0 && d.hasShownPreview {
-		listsAcceptedHolds := func(row screen.Row) bool { return row.Cells[0] == screen.AcceptedLabel }
+		listsAcceptedHolds := func(row screen.Row) bool { return row.Cells[0] == human.AcceptedLabel }
 		preview.Tables[0].Rows = slices.DeleteFunc(preview.Tables[0].Rows, listsAcceptedHolds)
 	}
 	return preview
@@ -222,7 +225,7 @@ func (d *Dialog) previewAfterReplies(ctx context.Context, s *Command) *Outcome {
 
 // resolveHoldGroup asks whether to accept one kind of hold, and returns an error unless the reply is yes.
 func (d *Dialog) resolveHoldGroup(ctx context.Context, s *Command, group hold.Group) error {
-	if group.Code == hold.RehearsalMissing && s.Line.Name() != cutover.CommandCutover {
+	if group.Code == hold.RehearsalMissing && s.Line.Name() != request.CommandCutover {
 		d.printLine("A frozen Goal cannot be rehearsed. If you rehearsed before the freeze, answer no and add --rehearsal FILE.")
 	}
 	if cause := d.whyHoldRemains[group.Code]; cause != "" {
@@ -243,12 +246,12 @@ func (d *Dialog) askForConfirmation(ctx context.Context, question string) error 
 		return nil
 	}
 	defer d.printLine("")
-	if yes, err := d.prompt.confirm(ctx, screen.Wrap(question, screen.Width-len(" [y/N] y"))); !yes {
+	if yes, err := d.prompt.confirm(ctx, human.Wrap(question, human.Width-len(" [y/N] y"))); !yes {
 		return cmp.Or(err, notConfirmedError())
 	}
 	return nil
 }
 
 func notConfirmedError() error {
-	return hold.Refuse(hold.KindRefused, "not_confirmed", "you did not confirm")
+	return failure.Refuse(failure.KindRefused, "not_confirmed", "you did not confirm")
 }

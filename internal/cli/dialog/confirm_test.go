@@ -8,9 +8,10 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 func TestQuestionOfTheHookSaysWhatItDoes(t *testing.T) {
@@ -31,10 +32,10 @@ func TestDeclinedPromotionAdvisesTheFileThatItLacks(t *testing.T) {
 	} {
 		e := &Env{Typed: cmdline.Split([]string{"promote", "--qualification=old.json", "--confirm"})}
 		e.Run = func(context.Context, *Command) *Outcome {
-			return failedOutcome(&hold.Refusal{Kind: hold.KindRefused, Reason: code, Holds: []hold.Hold{{Code: code, Detail: "it is missing", Acceptable: true}}})
+			return failedOutcome(&failure.Refusal{Kind: failure.KindRefused, Reason: code, Holds: []hold.Hold{{Code: code, Detail: "it is missing", Acceptable: true}}})
 		}
 
-		a, _, err := New(e, Options{Out: io.Discard, Terminal: strings.NewReader("n\n")}).Confirm(t.Context(), goals.Choice{})
+		a, _, err := New(e, Options{Out: io.Discard, Terminal: strings.NewReader("n\n")}).Confirm(t.Context(), locate.Choice{})
 
 		assert.ErrorContains(t, err, "you did not confirm")
 		assert.Equal(t, want, strings.Join(a.Next, " "), code)

@@ -16,24 +16,26 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/beside"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/evidence"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/engine/prune"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/records"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
-	"github.com/loopx-project/loopx-migrate/internal/records"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
@@ -42,7 +44,7 @@ func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 type fakeProgram struct {
 	holds           []hold.Hold // they block a move until its flags resolve them
 	holdsAfterLease []hold.Hold // they replace holds when a preview has waited for leases
-	leftovers       []beside.Leftover
+	leftovers       []prune.Leftover
 	server          string // the URL of the target
 	needsTenant     bool
 	needsSchema     bool
@@ -61,21 +63,21 @@ type fakeProgram struct {
 func (p *fakeProgram) run(_ context.Context, s *Command) *Outcome {
 	line := s.step()
 	name := strings.Join(line.Words, " ")
-	o := &Outcome{Answer: &answer.Answer{Command: name, Tables: []screen.Table{{}}}, Choice: goals.Choice{GoalID: "shop"}}
+	o := &Outcome{Answer: &output.Answer{Command: name, Tables: []screen.Table{{}}}, Choice: locate.Choice{GoalID: "shop"}}
 	switch executes := line.Has("execute") || name == "rehearse"; {
 	case p.storesDiffer:
 		o.Result.Plan = &cutover.Plan{Command: name}
-		o.Refuse(hold.Refuse(hold.KindDiffers, "parity_differs", "the stores differ"))
+		o.Refuse(failure.Refuse(failure.KindDiffers, "parity_differs", "the stores differ"))
 		if executes {
 			p.executed = append(p.executed, name)
 		}
 	case executes && p.failures[name] != "":
-		o.Refuse(hold.Refuse(hold.KindRefused, p.failures[name], "it has failed"))
+		o.Refuse(failure.Refuse(failure.KindRefused, p.failures[name], "it has failed"))
 	case executes:
 		p.isHookInstalled = p.isHookInstalled || name == "hook"
 		p.executed = append(p.executed, strings.Join(cmdline.New(name, line.Select("free")...).Argv(), " "))
 		p.needsSchema = p.needsSchema && name != "pg install"
-		o.Status, o.Health.Summary = answer.Done, "agents can work"
+		o.Status, o.Health.Summary = output.Done, "agents can work"
 		o.Rehearsal = &evidence.Rehearsal{}
 		p.isUnfinished = false
 		if name == "resume" {
@@ -85,14 +87,14 @@ func (p *fakeProgram) run(_ context.Context, s *Command) *Outcome {
 		o.Leftovers = p.leftovers
 	case name == "hook" && p.isHookInstalled:
 	case name == "rollback" && p.isUnfinished:
-		o.Refuse(hold.Refuse(hold.KindRefused, "wrong_phase", "its move has not finished"))
+		o.Refuse(failure.Refuse(failure.KindRefused, "wrong_phase", "its move has not finished"))
 		o.Unfinished = &records.UnfinishedMove{}
 	case name == "abort" && p.isPublished:
-		o.Refuse(hold.Refuse(hold.KindRefused, "already_published", "it has already moved"))
+		o.Refuse(failure.Refuse(failure.KindRefused, "already_published", "it has already moved"))
 	case name == "cutover" && p.needsTenant && !s.Line.Has("tenant"):
-		o.Refuse(hold.Refuse(hold.KindUsage, serversetup.NoTenant, "no tenant was given"))
+		o.Refuse(failure.Refuse(failure.KindUsage, serversetup.NoTenant, "no tenant was given"))
 	case name == "cutover" && p.needsSchema:
-		o.Refuse(hold.Refuse(hold.KindRefused, serversetup.NotInstalled, "the schema is missing"))
+		o.Refuse(failure.Refuse(failure.KindRefused, serversetup.NotInstalled, "the schema is missing"))
 	default:
 		p.preview(line, o)
 	}
@@ -112,7 +114,7 @@ func (p *fakeProgram) preview(line cmdline.Line, o *Outcome) {
 		return isCured || resolves(line, h)
 	})
 	if len(standing) > 0 && o.Command != "hook" && o.Command != "pg install" {
-		o.Refuse(&hold.Refusal{Kind: hold.KindRefused, Reason: standing[0].Code, Holds: standing})
+		o.Refuse(&failure.Refusal{Kind: failure.KindRefused, Reason: standing[0].Code, Holds: standing})
 		return
 	}
 	o.NextLine = line.With(cmdline.On("execute"))
@@ -201,16 +203,16 @@ func (o *operator) Read(line []byte) (int, error) {
 // runTyped runs the dialog of the typed command, as the program chooses it. The tests judge what was executed, and not
 // how the dialog has ended.
 func runTyped(t *testing.T, d *Dialog) {
-	ctx, shop := t.Context(), []discovery.Found{{ID: "shop", Set: &goals.Set{}}}
-	request := cutover.Request{Command: d.Typed.Name()}
+	ctx, shop := t.Context(), []discovery.Found{{ID: "shop", Set: &locate.Set{}}}
+	request := request.Request{Command: d.Typed.Name()}
 	switch name, all := d.Typed.Name(), d.Typed.Has("all"); {
 	case name == "join":
 		d.LoopX = newInstalledLoopX(t)
-		d.OfferHook(ctx, goals.Choice{}, newSharedGoal(t, d.LoopX))
+		d.OfferHook(ctx, locate.Choice{}, newSharedGoal(t, d.LoopX))
 	case name == "prune" && all:
 		_, _ = d.PruneAll(ctx, shop)
 	case name == "prune":
-		_, _ = d.PruneOne(ctx, goals.Choice{})
+		_, _ = d.PruneOne(ctx, locate.Choice{})
 	case name == "export" && all:
 		_, _ = d.ExportAll(ctx, "backups", shop)
 	case name == "restore" && all:
@@ -219,7 +221,7 @@ func runTyped(t *testing.T, d *Dialog) {
 	case all:
 		_, _ = d.MoveAll(ctx, request, time.Time{}, shop)
 	default:
-		_, _, _ = d.Confirm(ctx, goals.Choice{})
+		_, _, _ = d.Confirm(ctx, locate.Choice{})
 	}
 }
 
@@ -260,9 +262,9 @@ func heldBy(codes ...string) (holds []hold.Hold) {
 }
 
 var (
-	oldCopy       = beside.Leftover{Name: "quarantine/a", Bytes: 1}
-	originalStore = beside.Leftover{Name: "retired/b", Bytes: 1, Needed: "a rollback", Hold: RollbackGivenUp}
-	originalFiles = beside.Leftover{Name: "frozen/c", Needed: "a rollback", Hold: RollbackGivenUp}
+	oldCopy       = prune.Leftover{Name: "quarantine/a", Bytes: 1}
+	originalStore = prune.Leftover{Name: "retired/b", Bytes: 1, Needed: "a rollback", Hold: RollbackGivenUp}
+	originalFiles = prune.Leftover{Name: "frozen/c", Needed: "a rollback", Hold: RollbackGivenUp}
 )
 
 // questionCase is a question, and a command that asks it.
@@ -331,13 +333,13 @@ var questions = []questionCase{
 		program: fakeProgram{holds: heldBy(serversetup.NeedsHook), isHookInstalled: true, lacksPassword: true}},
 
 	{typed: "prune", question: "Remove 1 B now?", withAll: true, afterYes: "prune --free quarantine/a",
-		program: fakeProgram{leftovers: []beside.Leftover{oldCopy}}},
+		program: fakeProgram{leftovers: []prune.Leftover{oldCopy}}},
 	{typed: "prune", question: "Give up the rollback?", withAll: true,
 		afterYes: "prune --free quarantine/a --free retired/b", afterNo: "prune --free quarantine/a",
-		program: fakeProgram{leftovers: []beside.Leftover{oldCopy, originalStore}}},
+		program: fakeProgram{leftovers: []prune.Leftover{oldCopy, originalStore}}},
 	{typed: "prune --accept rollback_given_up", question: "Give up the rollback now?", withAll: true,
 		afterYes: "prune --free frozen/c",
-		program:  fakeProgram{leftovers: []beside.Leftover{originalFiles}}},
+		program:  fakeProgram{leftovers: []prune.Leftover{originalFiles}}},
 }
 
 func TestNothingIsExecutedAfterADeclinedQuestion(t *testing.T) {

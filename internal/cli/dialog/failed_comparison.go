@@ -3,18 +3,18 @@ package dialog
 import (
 	"context"
 
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // isFailedComparison reports whether the preview of compare has found a difference or a damaged copy. A store that
 // could not be read gives no plan, and too few operations are no difference.
 func (o *Outcome) isFailedComparison() bool {
-	if o.Refusal == nil || o.Plan().Command != cutover.CommandCompare {
+	if o.Refusal == nil || o.Plan().Command != request.CommandCompare {
 		return false
 	}
-	return o.Refusal.Kind == hold.KindDiffers || o.Refusal.Kind == hold.KindConflict
+	return o.Refusal.Kind == failure.KindDiffers || o.Refusal.Kind == failure.KindConflict
 }
 
 // recordFailedComparison executes the plan of a comparison that has failed, so that a later success does not hide it.
@@ -33,13 +33,13 @@ func (d *Dialog) recordFailedComparison(ctx context.Context, s *Command, preview
 		cmdline.Separate("plan-digest", preview.Result.PlanDigest),
 		cmdline.On("execute"),
 	)).Run(ctx)
-	switch failure := executed.Refusal; {
-	case failure == nil, failure.Kind == hold.KindInterrupted:
+	switch failed := executed.Refusal; {
+	case failed == nil, failed.Kind == failure.KindInterrupted:
 		return executed, nil
-	case failure.Kind == preview.Refusal.Kind && failure.Reason == preview.Refusal.Reason:
+	case failed.Kind == preview.Refusal.Kind && failed.Reason == preview.Refusal.Reason:
 		preview.Effect = "The failure was recorded in the manifest. No Goal or store was changed."
 	default:
-		preview.Effect = "The failure could not be recorded: " + failure.Sentence + "."
+		preview.Effect = "The failure could not be recorded: " + failed.Sentence + "."
 	}
 	preview.Fact("effect", preview.Effect)
 	return preview, nil

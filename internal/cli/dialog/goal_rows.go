@@ -4,13 +4,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
-	"github.com/loopx-project/loopx-migrate/position"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/status/health"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // goalRow is the status and result of one Goal in a command with --all.
@@ -26,7 +26,7 @@ type goalRow struct {
 	command *Command
 	outcome *Outcome       // of the command's latest run
 	store   authority.Kind // the authority before the command
-	health  cutover.Health // of a Goal that was skipped, if it was examined
+	health  health.Health  // of a Goal that was skipped, if it was examined
 }
 
 func (r *goalRow) recordResult(status string, a *Outcome) {
@@ -53,22 +53,22 @@ func remedyOf(a *Outcome) string {
 
 // adviseRetry returns the step for a Goal whose command has failed: retry after the remedy, unless the Goal needs
 // another command first.
-func (r *goalRow) adviseRetry(retry cmdline.Line) answer.NextStep {
+func (r *goalRow) adviseRetry(retry cmdline.Line) output.NextStep {
 	if len(r.outcome.Ways) > 0 && !r.outcome.Alone {
 		first, next := r.outcome.Ways[0], r.outcome.NextLine
 		if first.Need == "" && next.Name() != retry.Name() && slices.Contains(recoveryCommands, next.Name()) {
-			return answer.NextStep{Argv: r.commandForGoal(next), Ends: first.Ends}
+			return output.NextStep{Argv: r.commandForGoal(next), Ends: first.Ends}
 		}
 	}
 	if limit := r.outcome.NextLine.Select("max-stall"); r.Reason == "stall_too_long" && len(limit) > 0 {
-		return answer.NextStep{Argv: r.commandForGoal(retry.Without("max-stall").With(limit...))}
+		return output.NextStep{Argv: r.commandForGoal(retry.Without("max-stall").With(limit...))}
 	}
-	return answer.NextStep{Argv: r.commandForGoal(retry), Need: r.Remedy}
+	return output.NextStep{Argv: r.commandForGoal(retry), Need: r.Remedy}
 }
 
 // recoveryCommands continue, undo or repair what an earlier command has left.
-var recoveryCommands = []string{cutover.CommandImport, cutover.CommandCompare, cutover.CommandPromote,
-	cutover.CommandResume, cutover.CommandAbort, position.CommandAdopt}
+var recoveryCommands = []string{request.CommandImport, request.CommandCompare, request.CommandPromote,
+	request.CommandResume, request.CommandAbort, request.CommandAdopt}
 
 // commandForGoal prefixes a command with the flags that select this Goal, so that it works in any directory.
 func (r *goalRow) commandForGoal(line cmdline.Line) []string {

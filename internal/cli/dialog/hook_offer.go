@@ -6,20 +6,20 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/hook"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/sharedgoal"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // hookState returns the state of the hook for a Goal that has just become shared, and a description for
@@ -28,32 +28,32 @@ func hookState(ctx context.Context, flow *cutover.Flow) (state, text string) {
 	if selected := fence.ReadSelector(flow.Place).Selection; selected == nil || selected.Provider != authority.KindPostgreSQL {
 		return "", ""
 	}
-	switch reach := plain.FindReach(ctx, flow.LoopX); reach.State {
+	switch reach := hook.FindReach(ctx, flow.LoopX); reach.State {
 	case "":
 		return "", ""
-	case plain.Absent:
+	case hook.Absent:
 		return reach.State, sharedgoal.WithoutHook + sharedgoal.HookRemedy
-	case plain.Broken:
-		return reach.State, "Plain loopx cannot open this Goal: " + screen.Clean(reach.Fault) + "." + sharedgoal.HookRemedy
+	case hook.Broken:
+		return reach.State, "Plain loopx cannot open this Goal: " + human.Clean(reach.Fault) + "." + sharedgoal.HookRemedy
 	}
-	status := screen.GoalCommand(ctx, flow.Place.GoalID(), "status")
+	status := cmdline.GoalCommand(ctx, flow.Place.GoalID(), "status")
 	asking := *flow
 	asking.LoopX = flow.LoopX.With(loopx.DryRunEachGoal)
 	s, _ := asking.Status(ctx) // after an error, the health is "unknown" and gives the reason
 	switch reach := s.Health.Shared.Reach; {
 	case s.Health.Answer != "yes":
-		return cmp.Or(reach.State, plain.Installed), view.Sentence(screen.Clean(s.Health.Summary)) + " See " + status + "."
+		return cmp.Or(reach.State, hook.Installed), render.Sentence(human.Clean(s.Health.Summary)) + " See " + status + "."
 	case reach.Seen:
 		return reach.State, "Plain loopx reaches this Goal."
 	}
-	return plain.Installed, "The hook was not tried on this Goal; " + status + " does that."
+	return hook.Installed, "The hook was not tried on this Goal; " + status + " does that."
 }
 
 // OfferHook asks whether to install the hook for a Goal that has just become shared, if there is a terminal. It
 // returns the hook's resulting state. The hook is installed only after a question or by the hook command,
 // never by another command's --yes.
-func (d *Dialog) OfferHook(ctx context.Context, goal goals.Choice, flow *cutover.Flow) (state, text string) {
-	if state, text = hookState(ctx, flow); d.prompt == nil || state == "" || state == plain.Installed {
+func (d *Dialog) OfferHook(ctx context.Context, goal locate.Choice, flow *cutover.Flow) (state, text string) {
+	if state, text = hookState(ctx, flow); d.prompt == nil || state == "" || state == hook.Installed {
 		return state, text
 	}
 	s := d.NewCommand(goal, nil).Derive(cmdline.New("hook"))
@@ -68,7 +68,7 @@ func (d *Dialog) OfferHook(ctx context.Context, goal goals.Choice, flow *cutover
 		result = s.ExecutePreview(ctx, result)
 	}
 	if result.Refusal != nil {
-		return state, view.Sentence(result.Refusal.Sentence) + " Run LoopX under `loopx-migrate exec`."
+		return state, render.Sentence(result.Refusal.Sentence) + " Run LoopX under `loopx-migrate exec`."
 	}
 	return hookState(ctx, flow)
 }
@@ -95,7 +95,7 @@ func reportHookAfterMove(ctx context.Context, flow *cutover.Flow, result *Outcom
 // hook command. It does not offer the hook a second time.
 func (d *Dialog) offerHookAfterCommand(ctx context.Context, s *Command, result *Outcome) {
 	name := d.Typed.Name()
-	hasMoved := result.Status == answer.Done && (wording.Moves(name) || name == "adopt" && d.Typed.Has("to"))
+	hasMoved := result.Status == output.Done && (render.Moves(name) || name == "adopt" && d.Typed.Has("to"))
 	hasInstalled := name == "hook" && !d.Typed.Has("remove") && serversetup.IsHookInstalled(ctx, d.LoopX)
 	if !hasMoved && !hasInstalled {
 		return
@@ -105,14 +105,14 @@ func (d *Dialog) offerHookAfterCommand(ctx context.Context, s *Command, result *
 		return // the hook is also installed outside any project
 	}
 	url := serversetup.RecordedURL(flow)
-	if url != "" && (hasInstalled || !d.offeredHook && plain.FindReach(ctx, d.LoopX).State != "") { // LoopX is installed
+	if url != "" && (hasInstalled || !d.offeredHook && hook.FindReach(ctx, d.LoopX).State != "") { // LoopX is installed
 		lackedPassword := hasInstalled && d.Servers.TryHookLogin(ctx, url).PasswordRefused
 		ready, err := d.offerHookWithPassword(ctx, s, url)
 		if lackedPassword && !ready && !d.Servers.TryHookLogin(ctx, url).PasswordRefused {
 			result.Tables = nil // they ask for the password that has just been stored
 		}
 		if err != nil {
-			d.printLine("The password was not stored: " + hold.FirstLine(err))
+			d.printLine("The password was not stored: " + failure.FirstLine(err))
 		}
 		if ready && hasInstalled {
 			result.Tables, result.Sentence = nil, "The hook is installed, and can connect."
@@ -147,7 +147,7 @@ func (d *Dialog) offerHookWithPassword(ctx context.Context, s *Command, url stri
 	}
 	err = d.setUpHook(ctx, setup)
 	if failed, is := errors.AsType[stepError](err); is {
-		d.printLine(view.Sentence(failed.Error()) + " " + failed.outcome.Effect)
+		d.printLine(render.Sentence(failed.Error()) + " " + failed.outcome.Effect)
 		return false, nil
 	} else if err != nil {
 		return false, err

@@ -12,13 +12,14 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // newHostWithoutHook returns a host whose cutover is held until that is accepted or, if hookCures, the hook is installed.
@@ -31,11 +32,11 @@ func newHostWithoutHook(t *testing.T, hookCures bool) *Env {
 	e.Run = func(_ context.Context, s *Command) *Outcome {
 		hasHook = hasHook || s.Line.Has("execute")
 		if s.Line.Name() == "hook" || s.Line.Has("accept") || hasHook && hookCures {
-			preview := &answer.Answer{Tables: []screen.Table{{}}}
+			preview := &output.Answer{Tables: []screen.Table{{}}}
 			return &Outcome{Answer: preview, NextLine: s.Line.With(cmdline.On("execute"))}
 		}
 		held := hold.Hold{Code: "needs_service_runtime", Record: "acme", Detail: "agents would stop", Acceptable: true}
-		return failedOutcome(&hold.Refusal{Kind: hold.KindRefused, Reason: held.Code, Holds: []hold.Hold{held}})
+		return failedOutcome(&failure.Refusal{Kind: failure.KindRefused, Reason: held.Code, Holds: []hold.Hold{held}})
 	}
 	return e
 }
@@ -55,7 +56,7 @@ func TestAllAcceptsTheHoldForTheHookOnlyIfItRemains(t *testing.T) {
 			e.LoopX = &loopx.Installation{SkipCheck: c.skipsCheck}
 			var out strings.Builder
 			d := New(e, Options{Out: &out, Terminal: strings.NewReader(c.replies), Server: "postgres:///unused"})
-			move := e.NewCommand(goals.Choice{}, nil)
+			move := e.NewCommand(locate.Choice{}, nil)
 			b := &batch{Dialog: d, rows: []*goalRow{{command: move}}}
 			b.previewRow(t.Context(), b.rows[0])
 

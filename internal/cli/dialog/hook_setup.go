@@ -3,13 +3,13 @@ package dialog
 import (
 	"context"
 
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/hook"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/store/login"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // hookSetup is what plain LoopX lacks to reach a server, as far as the dialog can supply it.
@@ -71,7 +71,7 @@ func (d *Dialog) setUpHook(ctx context.Context, h hookSetup) error {
 		return err
 	}
 	if h.storesPassword {
-		if err := plain.CurrentUser().StorePassword(pgurl.PasswordLine(h.login.URL)); err != nil {
+		if err := hook.CurrentUser().StorePassword(pgurl.PasswordLine(h.login.URL)); err != nil {
 			return err
 		}
 		d.reportChange("The password was added to ~/.pgpass.")

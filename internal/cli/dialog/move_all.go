@@ -9,20 +9,21 @@ import (
 	"time"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/records"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/servertarget"
-	"github.com/loopx-project/loopx-migrate/internal/records"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/status/servertarget"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -56,14 +57,14 @@ func (r *goalRow) shownStatus() string {
 // what is left to do, so the same command continues after any interruption.
 type batch struct {
 	*Dialog
-	request   cutover.Request
+	request   request.Request
 	since     time.Time
 	rows      []*goalRow
 	stoppedAt *goalRow // the Goal whose error ended the batch
 }
 
 // MoveAll migrates or rolls back Goals. A rollback leaves out migrations from before since, which may be zero.
-func (d *Dialog) MoveAll(ctx context.Context, r cutover.Request, since time.Time, found []discovery.Found) (*answer.Answer, error) {
+func (d *Dialog) MoveAll(ctx context.Context, r request.Request, since time.Time, found []discovery.Found) (*output.Answer, error) {
 	b := &batch{Dialog: d, request: r, since: since, rows: d.newGoalRows(found)}
 	for _, row := range b.rows { // an age would mean a later time in each preview
 		row.command.Line = row.command.Line.Replace("since", cmdline.Attached("since", since.Format(time.RFC3339)))
@@ -74,10 +75,10 @@ func (d *Dialog) MoveAll(ctx context.Context, r cutover.Request, since time.Time
 	if failed, err := b.prepareServerForAll(ctx); failed != nil || err != nil {
 		return failed, err
 	}
-	a := &answer.Answer{Status: answer.Done}
+	a := &output.Answer{Status: output.Done}
 	a.Fact("goals", b.rows)
 	if !d.Executes {
-		a.Status = answer.Preview
+		a.Status = output.Preview
 		a.Show(b.overviewTables()...)
 		if len(b.rowsWithStatus(goalReady)) > 0 || slices.ContainsFunc(b.rowsWithStatus(goalBlocked), func(r *goalRow) bool { return canResolveInteractively(r.outcome.holds()) }) {
 			a.Next = b.Typed.WithoutGlobals().With(cmdline.On("confirm")).Argv()
@@ -85,7 +86,7 @@ func (d *Dialog) MoveAll(ctx context.Context, r cutover.Request, since time.Time
 		return a, b.summarize(a)
 	}
 	if err := b.showOverviewAndAsk(ctx); err != nil {
-		return &answer.Answer{Effect: b.describeChangesMade()}, err
+		return &output.Answer{Effect: b.describeChangesMade()}, err
 	}
 	ready, waiting := b.rowsWithStatus(goalReady), b.rowsWaitingForLeases()
 	if err := b.confirmBatch(ctx, b.movableRows()); err != nil {
@@ -139,7 +140,7 @@ func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 	if gateway.Joined(flow.Place) {
 		row.store = migrate.PostgreSQL
 		row.Status, row.Reason, row.Sentence = goalSkipped, hold.LedElsewhere, "another host serves it; move it there"
-		if b.request.Command == cutover.CommandRollback {
+		if b.request.Command == request.CommandRollback {
 			if s, err := flow.Status(ctx); err == nil {
 				row.Facts = map[string]any{"health": s.Health}
 			}
@@ -158,7 +159,7 @@ func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 		return true
 	}
 	row.store = s.Verdict.Kind
-	m, to, back := s.Manifest, b.request.To, b.request.Command == cutover.CommandRollback
+	m, to, back := s.Manifest, b.request.To, b.request.Command == request.CommandRollback
 	if back && m != nil && m.Promotion != nil && !records.IsExport(m) {
 		row.MigratedAt = m.Promotion.PublishedAt.In(flow.Clock().Location())
 	}
@@ -169,7 +170,7 @@ func (b *batch) needsPreview(ctx context.Context, row *goalRow) bool {
 		return true
 	case m != nil && m.Intent != nil:
 		if m.Intent.Command == b.request.Command && (back || m.Target.Kind == to.Kind && m.Target.Tenant == to.Tenant) {
-			row.command = row.command.Derive(cmdline.New(cutover.CommandResume))
+			row.command = row.command.Derive(cmdline.New(request.CommandResume))
 		}
 		return true
 	case !s.Position.Live():
@@ -239,7 +240,7 @@ func (b *batch) rowsShownAs(status string) []*goalRow {
 func (r *goalRow) updatePlanWithJournalIdentity(ctx context.Context) {
 	plan := r.outcome.Plan()
 	home, err := r.command.Set.Home(r.Goal)
-	if err != nil || plan.Command != cutover.CommandCutover {
+	if err != nil || plan.Command != request.CommandCutover {
 		return
 	}
 	stores := migrate.At(home, migrate.Options{}).Flow.Goal()
@@ -254,7 +255,7 @@ func (r *goalRow) updatePlanWithJournalIdentity(ctx context.Context) {
 }
 
 // addStatusCounts adds to the answer how many Goals have each status.
-func (b *batch) addStatusCounts(a *answer.Answer) {
+func (b *batch) addStatusCounts(a *output.Answer) {
 	counts, parts := map[string]int{}, []string{}
 	for _, status := range []string{goalMoved, goalFailed, goalReady, goalBlocked, goalSkipped} {
 		counts[status] = len(b.rowsWithStatus(status))
@@ -265,15 +266,15 @@ func (b *batch) addStatusCounts(a *answer.Answer) {
 		}
 	}
 	a.Fact("counts", counts)
-	a.Sentence = screen.Count(len(b.rows), "Goal") + ": " + cmp.Or(strings.Join(parts, ", "), "nothing to do") + "."
-	if a.Status == answer.Preview {
+	a.Sentence = human.Count(len(b.rows), "Goal") + ": " + cmp.Or(strings.Join(parts, ", "), "nothing to do") + "."
+	if a.Status == output.Preview {
 		a.Sentence += " This was a preview. Nothing was changed."
 	}
 	a.Effect = a.Sentence
 }
 
 // summarize counts the Goals, and returns the error that the command ends with.
-func (b *batch) summarize(a *answer.Answer) error {
+func (b *batch) summarize(a *output.Answer) error {
 	b.addStatusCounts(a)
 	a.Warnings = b.warnings
 	defer b.warnOfSkippedGoals(a) // after the next command is chosen
@@ -285,7 +286,7 @@ func (b *batch) summarize(a *answer.Answer) error {
 
 // blockedGoalsError returns the error for the Goals that are blocked, or nil if there are none. It also sets
 // the next command.
-func (b *batch) blockedGoalsError(a *answer.Answer) error {
+func (b *batch) blockedGoalsError(a *output.Answer) error {
 	if blocked := b.rowsShownAs(goalBlocked); len(blocked) > 0 {
 		first := blocked[0]
 		cause := first.Sentence
@@ -299,7 +300,7 @@ func (b *batch) blockedGoalsError(a *answer.Answer) error {
 			}
 			a.SetNext(first.adviseRetry(retry))
 		}
-		return hold.Refuse(hold.KindRefused, "goals_blocked", "%s cannot move, first %s: %s", screen.Count(len(blocked), "Goal"), first.Goal, cause)
+		return failure.Refuse(failure.KindRefused, "goals_blocked", "%s cannot move, first %s: %s", human.Count(len(blocked), "Goal"), first.Goal, cause)
 	}
 	rest := b.rowsWithStatus(goalBlocked)
 	if len(rest) == 0 {
@@ -312,7 +313,7 @@ func (b *batch) blockedGoalsError(a *answer.Answer) error {
 	if len(b.rowsShownAs(goalUnconfirmed)) == 0 {
 		need = "leases are still running in"
 	}
-	return hold.Refuse(hold.KindRefused, "goals_blocked", "%s %s", need, screen.Count(len(rest), "Goal"))
+	return failure.Refuse(failure.KindRefused, "goals_blocked", "%s %s", need, human.Count(len(rest), "Goal"))
 }
 
 // failsBehindHolds reports whether the Goal's command has an error besides its holds, such as the outage of a server
@@ -323,7 +324,7 @@ func (r *goalRow) failsBehindHolds() bool {
 
 // commandResolvingHolds returns the typed command plus the flags that resolve the holds of rows. With
 // --confirm it adds none, because that command asks instead.
-func (b *batch) commandResolvingHolds(rows []*goalRow) (step answer.NextStep) {
+func (b *batch) commandResolvingHolds(rows []*goalRow) (step output.NextStep) {
 	command := Command{Line: b.Typed.Without("yes")} // a script that runs the advised command must only get a preview
 	for _, row := range rows {
 		for _, h := range row.outcome.holds() {
@@ -342,7 +343,7 @@ func (b *batch) commandResolvingHolds(rows []*goalRow) (step answer.NextStep) {
 		}
 	}
 	if command.Line.Has("accept") && !command.Line.Has("reason") {
-		command.addFlags(cmdline.Attached("reason", answer.ReasonToFill))
+		command.addFlags(cmdline.Attached("reason", output.ReasonToFill))
 	}
 	step.Argv = command.step().Argv()
 	return step
@@ -350,13 +351,13 @@ func (b *batch) commandResolvingHolds(rows []*goalRow) (step answer.NextStep) {
 
 // stoppedBatchError returns the error of the Goal at which the batch stopped, and adds its effect and the
 // next command to the answer.
-func (b *batch) stoppedBatchError(a *answer.Answer) error {
+func (b *batch) stoppedBatchError(a *output.Answer) error {
 	row, refusal := b.stoppedAt, *b.stoppedAt.outcome.Refusal
 	a.Goal, a.Next = row.Goal, row.commandForGoal(cmdline.New("status"))
 	if health := row.outcome.Result.Health; health != nil {
 		a.Fact("health", *health)
 	}
-	if refusal.Kind == hold.KindInterrupted && !row.outcome.wasExecuted() {
+	if refusal.Kind == failure.KindInterrupted && !row.outcome.wasExecuted() {
 		refusal.Sentence = "stopped at " + row.Goal + ": " + cmp.Or(row.outcome.Result.Effect, "it was not changed")
 	} else {
 		a.Effect = strings.TrimSpace(row.outcome.Effect + " " + a.Effect)
@@ -370,7 +371,7 @@ func (b *batch) stoppedBatchError(a *answer.Answer) error {
 	case row.Status == goalMoved:
 		a.Next = b.Typed.WithoutGlobals().Argv()
 		a.Effect += " Check " + row.Goal + " with status --check-loopx."
-	case refusal.Kind == hold.KindInterrupted || row.Status == goalReady:
+	case refusal.Kind == failure.KindInterrupted || row.Status == goalReady:
 		a.Next = b.Typed.WithoutGlobals().Argv()
 	default:
 		a.Effect += " The same command continues with the rest."

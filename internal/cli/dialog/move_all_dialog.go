@@ -7,25 +7,25 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/goallist"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 // prepareServerForAll asks for the tenant and offers pg install, once for all Goals. If the installation
 // fails, it returns that command's answer.
-func (b *batch) prepareServerForAll(ctx context.Context) (failed *answer.Answer, err error) {
+func (b *batch) prepareServerForAll(ctx context.Context) (failed *output.Answer, err error) {
 	i := slices.IndexFunc(b.rows, func(r *goalRow) bool { return r.outcome != nil && serversetup.IsNeeded(r.outcome.Refusal) })
 	if i < 0 || b.prompt == nil || b.Server == "" {
 		return nil, nil
@@ -173,7 +173,7 @@ func (b *batch) confirmBatch(ctx context.Context, rows []*goalRow) error {
 			leases = append(leases, h)
 		}
 	}
-	return b.confirmMove(ctx, wording.Action(b.request.Command)+" "+screen.Count(len(rows), "Goal"), leases, commandsOf(rows)...)
+	return b.confirmMove(ctx, render.Action(b.request.Command)+" "+human.Count(len(rows), "Goal"), leases, commandsOf(rows)...)
 }
 
 func commandsOf(rows []*goalRow) (commands []*Command) {
@@ -194,19 +194,19 @@ func joinGoalIDs(rows []*goalRow) string {
 // goalsTable lists each Goal with its store and what the batch will do with it.
 func (b *batch) goalsTable() screen.Table {
 	t := screen.Table{Title: "Migrate to " + b.request.To.Kind.Called(), Head: []string{"goal", "store", "data", "plan"}}
-	back := b.request.Command == cutover.CommandRollback
+	back := b.request.Command == request.CommandRollback
 	if back {
 		t.Title, t.Head[2] = "Roll back", "migrated"
 	}
 	for _, row := range b.rows {
 		about, plan := "", "skip: "+row.Sentence
 		if row.Status != goalSkipped {
-			about, plan = wording.Data(row.outcome.Plan()), b.describePlan(row)
+			about, plan = render.Data(row.outcome.Plan()), b.describePlan(row)
 		}
 		if !row.MigratedAt.IsZero() {
 			about = row.MigratedAt.Format(DateLayout)
 		}
-		t.Mark(row.shownStatus() == goalBlocked, row.Goal, wording.Store(row.store), about, plan)
+		t.Mark(row.shownStatus() == goalBlocked, row.Goal, render.StoreName(row.store), about, plan)
 	}
 	return t
 }
@@ -217,10 +217,10 @@ func (b *batch) describePlan(r *goalRow) string {
 	switch {
 	case r.shownStatus() == goalBlocked:
 		return goalBlocked
-	case p.Command == cutover.CommandResume:
+	case p.Command == request.CommandResume:
 		return "finish the interrupted move"
-	case p.Command == cutover.CommandRollback:
-		text = "to " + wording.Store(p.Source.Kind)
+	case p.Command == request.CommandRollback:
+		text = "to " + render.StoreName(p.Source.Kind)
 	case p.Mode != nil:
 		text = "migrate, as " + p.Mode.To
 	}
@@ -242,13 +242,13 @@ func (b *batch) overviewTables() []screen.Table {
 	notes := b.notesTable(slices.DeleteFunc(slices.Clone(b.rows), func(r *goalRow) bool {
 		return r.Status == goalSkipped || r.shownStatus() == goalBlocked
 	}))
-	return slices.Concat([]screen.Table{b.goalsTable(), b.holdsTable()}, wording.CommandTables(held...), []screen.Table{notes, b.rehearsalCommandsTable()})
+	return slices.Concat([]screen.Table{b.goalsTable(), b.holdsTable()}, render.CommandTables(held...), []screen.Table{notes, b.rehearsalCommandsTable()})
 }
 
 // holdsTable says why Goals are not ready, with one row for each kind of hold. It omits holds that a question
 // will explain.
 func (b *batch) holdsTable() screen.Table {
-	var found goallist.Findings
+	var found output.GoalFindings
 	remedies := map[string]string{} // of the first hold with each code, whose sentence is shown
 	for _, row := range slices.Concat(b.rowsShownAs(goalBlocked), b.rowsWithStatus(goalBlocked)) {
 		holds := row.outcome.holds()
@@ -264,11 +264,11 @@ func (b *batch) holdsTable() screen.Table {
 				found.Add(row.Goal, group.Code, reason.Of(group.Code).Summary)
 				remedies[group.Code] = reason.Of(group.Code).Remedy
 			case reason.Of(group.Code).OfValue: // each Goal has other values, so their rows are not merged
-				lines := append([]string{group.Means()}, wording.HoldSubjects(group)...)
+				lines := append([]string{group.Means()}, render.HoldSubjects(group)...)
 				text := screen.Coded(strings.Join(lines, "; "), group.Code)
-				found.Add(row.Goal, "", text+" "+view.Sentence(advice.ForHold(group.Holds[0])))
+				found.Add(row.Goal, "", text+" "+render.Sentence(advice.ForHold(group.Holds[0])))
 			default:
-				found.Add(row.Goal, group.Code, wording.Hold(group))
+				found.Add(row.Goal, group.Code, render.Hold(group))
 				remedies[group.Code] = cmp.Or(remedies[group.Code], advice.ForHold(group.Holds[0]))
 			}
 		}
@@ -276,7 +276,7 @@ func (b *batch) holdsTable() screen.Table {
 	t := found.Table("Holds")
 	for i, one := range found {
 		if remedy := remedies[one.Code]; remedy != "" && one.Code != hold.RehearsalMissing { // see rehearsalCommandsTable
-			t.Rows[i].Cells[0] += " " + view.Sentence(remedy)
+			t.Rows[i].Cells[0] += " " + render.Sentence(remedy)
 		}
 	}
 	return t
@@ -305,10 +305,10 @@ func (b *batch) notesTable(rows []*goalRow) (t screen.Table) {
 }
 
 func (b *batch) notesOf(row *goalRow) []cutover.Note {
-	notes := slices.DeleteFunc(slices.Clone(row.outcome.Notes), wording.IsCommand)
-	notes = slices.DeleteFunc(notes, func(n cutover.Note) bool { return n.Label == screen.UndoesLabel }) // the Goal's row has the date
+	notes := slices.DeleteFunc(slices.Clone(row.outcome.Notes), render.IsCommand)
+	notes = slices.DeleteFunc(notes, func(n cutover.Note) bool { return n.Label == human.UndoesLabel }) // the Goal's row has the date
 	if !b.Typed.Has("details") {
-		notes = wording.GroupNotes(notes)
+		notes = render.GroupNotes(notes)
 	}
 	if report := row.outcome.Result.LoopX; report != nil {
 		if row.Status == goalMoved || !report.Passed() || b.Typed.Has("details") {
@@ -319,13 +319,13 @@ func (b *batch) notesOf(row *goalRow) []cutover.Note {
 		}
 	}
 	if database := row.outcome.Database; database != "" {
-		notes = slices.Insert(notes, 0, wording.Database(database, row.outcome.Result))
+		notes = slices.Insert(notes, 0, render.Database(database, row.outcome.Result))
 	}
 	if row.Status == goalMoved && row.store == authority.KindLegacy {
-		notes = append(notes, wording.BackupAdvice)
+		notes = append(notes, render.BackupAdvice)
 	}
 	if row.Status == goalMoved && row.outcome.Result.Authority() == authority.KindPostgreSQL {
-		notes = append(notes, wording.FailoverAdvice)
+		notes = append(notes, render.FailoverAdvice)
 	}
 	if row.Status == goalMoved { // the overview has shown the consequences
 		return slices.DeleteFunc(notes, func(n cutover.Note) bool { return sharedgoal.IsConsequence(n.Label, n.Text) })
@@ -335,19 +335,19 @@ func (b *batch) notesOf(row *goalRow) []cutover.Note {
 		return notes
 	}
 	notes = append(b.NoteOtherProject(home), notes...)
-	if plan := row.outcome.Plan(); wording.Stepwise(plan) {
-		text := "one Goal at a time; " + wording.Meanwhile(plan)
-		notes = append(notes, cutover.Note{Label: screen.DowntimeLabel, Text: text})
+	if plan := row.outcome.Plan(); render.Stepwise(plan) {
+		text := "one Goal at a time; " + render.Meanwhile(plan)
+		notes = append(notes, cutover.Note{Label: human.DowntimeLabel, Text: text})
 	}
-	if b.request.Command != cutover.CommandCutover {
+	if b.request.Command != request.CommandCutover {
 		return notes
 	}
-	notes = slices.Concat(notes, wording.Move{Place: home.Place, Registration: home.Registration, From: row.store, To: b.request.To.Kind,
+	notes = slices.Concat(notes, render.Move{Place: home.Place, Registration: home.Registration, From: row.store, To: b.request.To.Kind,
 		Several: true, Details: b.Typed.Has("details"), Shorten: b.ShortenPath}.Consequences())
-	if text := wording.LeadingWarning(row.outcome.Plan()); text != "" {
-		notes = slices.Insert(notes, 0, cutover.Note{Label: screen.WarningLabel, Text: text})
+	if text := render.LeadingWarning(row.outcome.Plan()); text != "" {
+		notes = slices.Insert(notes, 0, cutover.Note{Label: human.WarningLabel, Text: text})
 	}
-	if text := wording.Rollback(row.outcome.Plan()); text != "" {
+	if text := render.Rollback(row.outcome.Plan()); text != "" {
 		notes = append(notes, cutover.Note{Label: "Rollback", Text: text})
 	}
 	return notes

@@ -8,11 +8,10 @@ import (
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // runningMove is one Goal's move, which runs in its own goroutine.
@@ -31,7 +30,7 @@ type runningMove struct {
 // further moves start while its checks are still running. window limits how many Goals can be moved after one
 // whose check will fail.
 func (b *batch) executeMoves(ctx context.Context, ready []*goalRow) {
-	rank := map[string]int{cutover.CommandResume: -1}
+	rank := map[string]int{request.CommandResume: -1}
 	slices.SortStableFunc(ready, func(x, y *goalRow) int { return rank[x.outcome.Command] - rank[y.outcome.Command] })
 	window := min(max(runtime.GOMAXPROCS(0), 2), 4)
 	var open []*runningMove
@@ -106,7 +105,7 @@ func (b *batch) finishOldestMove(ctx context.Context, open []*runningMove) []*ru
 		row, b.stoppedAt = b.stoppedAt, row
 	}
 	if row != nil && row.Status != goalReady {
-		b.printLine(screen.Clean(row.Goal + ": " + view.Sentence(row.Sentence+" ("+row.Reason+")")))
+		b.printLine(human.Clean(row.Goal + ": " + render.Sentence(row.Sentence+" ("+row.Reason+")")))
 	}
 	return open[1:]
 }
@@ -118,7 +117,7 @@ func describeFinishedMove(a *Outcome) string {
 	if health.Reason == "loopx_unreachable" && a.Result.LoopX != nil {
 		return a.Sentence
 	}
-	return a.Sentence + " " + view.Sentence(health.Summary)
+	return a.Sentence + " " + render.Sentence(health.Summary)
 }
 
 // newStoreIsLive reports whether the store that a Goal's plan moves it to is the authority and takes writes.
@@ -128,7 +127,7 @@ func (b *batch) newStoreIsLive(ctx context.Context, row *goalRow) bool {
 		return false
 	}
 	s, err := flow.Status(context.WithoutCancel(ctx))
-	_, to := wording.Direction(row.outcome.Plan())
+	_, to := render.Direction(row.outcome.Plan())
 	return err == nil && s.Position.Live() && s.Verdict.Kind == to
 }
 

@@ -9,11 +9,13 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 func TestEachGoalKeepsSinceIfItsDateCannotBeRead(t *testing.T) {
@@ -23,13 +25,13 @@ func TestEachGoalKeepsSinceIfItsDateCannotBeRead(t *testing.T) {
 		OpenFlow: func(*Command) (*cutover.Flow, error) { return nil, io.ErrUnexpectedEOF },
 		Run: func(_ context.Context, s *Command) *Outcome {
 			ran = append(ran, s.Line.Argv())
-			return failedOutcome(hold.Refuse(hold.KindRefused, "wrong_phase", "it is before --since"))
+			return failedOutcome(failure.Refuse(failure.KindRefused, "wrong_phase", "it is before --since"))
 		},
 	}
 	d := New(e, Options{Out: io.Discard, Executes: true})
-	shop := []discovery.Found{{ID: "shop", Set: &goals.Set{}}}
+	shop := []discovery.Found{{ID: "shop", Set: &locate.Set{}}}
 
-	a, err := d.MoveAll(t.Context(), cutover.Request{Command: "rollback"}, time.Date(2026, 3, 1, 14, 30, 0, 0, time.UTC), shop)
+	a, err := d.MoveAll(t.Context(), request.Request{Command: "rollback"}, time.Date(2026, 3, 1, 14, 30, 0, 0, time.UTC), shop)
 
 	assert.ErrorContains(t, err, "before --since")
 	assert.Equal(t, [][]string{{"rollback", "--since=2026-03-01T14:30:00Z"}}, ran)

@@ -7,10 +7,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/format/notchecked"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // printNewRows prints tables without the rows that an earlier preview has shown, or that the result will repeat.
@@ -27,13 +29,13 @@ func (d *Dialog) printNewRows(tables ...screen.Table) {
 			}
 			d.shownRows[rowKey(anyTitle, row.Cells)] = true
 			key := rowKey(t.Title, row.Cells)
-			if row.Cells[0] == screen.DowntimeLabel { // each preview estimates it anew
+			if row.Cells[0] == human.DowntimeLabel { // each preview estimates it anew
 				key = rowKey(t.Title, row.Cells[:1])
 			}
 			d.shownRows[key] = true
 			return earlier[key]
 		})
-		if d.prompt == nil && wording.Moves(d.Typed.Name()) { // the result follows on the same screen
+		if d.prompt == nil && render.Moves(d.Typed.Name()) { // the result follows on the same screen
 			t.Rows = withoutMissingLoopX(t.Rows)
 		}
 		if len(t.Rows) > 0 || isBareTitle {
@@ -41,7 +43,7 @@ func (d *Dialog) printNewRows(tables ...screen.Table) {
 		}
 	}
 	var text bytes.Buffer
-	terminal := screen.Terminal(d.Out)
+	terminal := system.Terminal(d.Out)
 	if err := screen.Tables(&text, fresh, d.Out, screen.WantColor(d.Color, terminal)); err != nil {
 		d.printLine(err.Error())
 	} else if text.Len() > 0 {
@@ -85,7 +87,7 @@ func withoutMissingLoopX(rows []screen.Row) (kept []screen.Row) {
 	return kept
 }
 
-func (d *Dialog) printLine(text string) { d.write(screen.Wrap(text, screen.Width) + "\n") }
+func (d *Dialog) printLine(text string) { d.write(human.Wrap(text, human.Width) + "\n") }
 
 func (d *Dialog) printParagraph(text string) {
 	d.printLine(text)

@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 )
 
@@ -117,7 +117,7 @@ func (d *Dialog) planPreparation(
 			return p, err
 		}
 	}
-	if lacksRehearsal && s.Line.Name() == cutover.CommandCutover {
+	if lacksRehearsal && s.Line.Name() == request.CommandCutover {
 		p.rehearses = d.checkRehearsalIsPossible()
 	}
 	d.offeredHook = true // the plan or a flag answers that question
@@ -167,7 +167,7 @@ func (d *Dialog) executePreparation(
 
 // endPreparation returns the answer of a dialog that err has ended before the move. A failed step gives its own, but
 // an interrupted one is continued by the typed command.
-func (d *Dialog) endPreparation(ctx context.Context, s *Command, err error) (*answer.Answer, error) {
+func (d *Dialog) endPreparation(ctx context.Context, s *Command, err error) (*output.Answer, error) {
 	if failed, is := errors.AsType[stepError](err); is {
 		if ctx.Err() == nil {
 			d.adviseMoveAfterRepair(failed.outcome)
@@ -176,7 +176,7 @@ func (d *Dialog) endPreparation(ctx context.Context, s *Command, err error) (*an
 		d.recordChangeMade(failed.outcome.Effect)
 		err = ctx.Err()
 	}
-	ended := &answer.Answer{Goal: s.Choice.GoalID, Effect: d.describeChangesMade()}
+	ended := &output.Answer{Goal: s.Choice.GoalID, Effect: d.describeChangesMade()}
 	if ctx.Err() != nil {
 		d.adviseContinuing(ctx, ended, s)
 	}
@@ -188,7 +188,7 @@ func (d *Dialog) adviseMoveAfterRepair(failed *Outcome) {
 	if name := failed.NextLine.Name(); name != "pg" && name != "hook" {
 		return
 	}
-	move := answer.NextStep{
+	move := output.NextStep{
 		Argv:          d.typedWithTenant().WithoutGlobals().Argv(),
 		Need:          advice.AfterPreviousStep,
 		AfterPrevious: true,

@@ -5,14 +5,15 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/sharedgoal"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/sharedgoal"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // confirmPreparation shows the plan, and returns an error unless the operator agrees to it.
@@ -43,7 +44,7 @@ func (d *Dialog) confirmPreparation(ctx context.Context, s *Command, p preparati
 
 // describePreparation says what each step does, and what the operator must know before agreeing to it.
 func (d *Dialog) describePreparation(ctx context.Context, p preparation) []cutover.Note {
-	notes := []cutover.Note{wording.Database(pgurl.Resolve(p.server).String(), cutover.Result{})}
+	notes := []cutover.Note{render.Database(pgurl.Resolve(p.server).String(), cutover.Result{})}
 	add := func(label, text string) { notes = append(notes, cutover.Note{Label: label, Text: text}) }
 	if d.tenant != "" {
 		add("Tenant", d.tenant)
@@ -63,7 +64,7 @@ func (d *Dialog) describePreparation(ctx context.Context, p preparation) []cutov
 	}
 	notes = append(notes, cutover.Note(sharedgoal.Limits))
 	for _, note := range d.Servers.Examine(ctx, p.server).Notes("") {
-		if note.Label == screen.WarningLabel {
+		if note.Label == human.WarningLabel {
 			notes = append(notes, note)
 		}
 	}
@@ -110,7 +111,7 @@ func (d *Dialog) printSeparateCommands(s *Command, p preparation) {
 	preparedMove := move
 	if p.rehearses {
 		file := "rehearsal-" + s.Choice.GoalID + ".json"
-		rehearse := wording.RehearseCommand(authority.KindPostgreSQL, file)
+		rehearse := render.RehearseCommand(authority.KindPostgreSQL, file)
 		steps = append(steps, withServerOfMove(rehearse.WithGlobalsOf(d.Typed), move))
 		preparedMove = move.With(cmdline.Separate("rehearsal", file))
 	}
@@ -120,7 +121,7 @@ func (d *Dialog) printSeparateCommands(s *Command, p preparation) {
 	if p.storesPassword {
 		prefix, _ := pgurl.PasswordLine(p.login.URL)
 		d.printLine("To store the password yourself, add this line to ~/.pgpass (mode 0600):")
-		d.write("  " + screen.Clean(prefix) + "PASSWORD\n")
+		d.write("  " + human.Clean(prefix) + "PASSWORD\n")
 	}
 	d.printCommands("To go step by step:", append(steps, preparedMove)...)
 	if p.rehearses && !move.Has("require-rehearsal") {
@@ -156,5 +157,5 @@ func withServerOfMove(line, move cmdline.Line) cmdline.Line {
 
 // accepting returns a command that accepts one more hold, whose reason the operator has yet to give.
 func accepting(line cmdline.Line, code string) cmdline.Line {
-	return line.Without("reason").With(cmdline.Separate("accept", code), cmdline.Separate("reason", screen.ReasonToFill))
+	return line.Without("reason").With(cmdline.Separate("accept", code), cmdline.Separate("reason", human.ReasonToFill))
 }

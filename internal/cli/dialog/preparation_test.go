@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 )
 
@@ -98,7 +98,7 @@ func TestFailedStepStopsThePreparation(t *testing.T) {
 			program.failures = map[string]string{failing: "no_space"}
 			d, _ := newPreparationDialog(t, &program, "cutover", "")
 
-			a, _, err := d.Confirm(t.Context(), goals.Choice{})
+			a, _, err := d.Confirm(t.Context(), locate.Choice{})
 
 			require.NoError(t, err)
 			assert.Equal(t, failing, a.Command)
@@ -121,7 +121,7 @@ func TestInterruptionAfterTheRehearsalStoresNoPassword(t *testing.T) {
 		return program.run(ctx, s)
 	}
 
-	_, _, err := d.Confirm(ctx, goals.Choice{})
+	_, _, err := d.Confirm(ctx, locate.Choice{})
 
 	require.ErrorIs(t, err, context.Canceled)
 	assert.Equal(t, "pg install, rehearse", program.listChanges())
@@ -142,7 +142,7 @@ func TestInterruptedStepIsContinuedByTheMove(t *testing.T) {
 		return outcome
 	}
 
-	a, _, err := d.Confirm(ctx, goals.Choice{})
+	a, _, err := d.Confirm(ctx, locate.Choice{})
 
 	require.ErrorIs(t, err, context.Canceled)
 	assert.Contains(t, a.Effect, "~/.pgpass. Its files were written.")
@@ -161,7 +161,7 @@ func TestInterruptedDialogKeepsItsTenant(t *testing.T) {
 		return program.run(ctx, s)
 	}
 
-	a, _, err := d.Confirm(ctx, goals.Choice{})
+	a, _, err := d.Confirm(ctx, locate.Choice{})
 
 	require.ErrorIs(t, err, context.Canceled)
 	assert.Contains(t, strings.Join(a.Next, " "), "cutover --confirm --tenant default")

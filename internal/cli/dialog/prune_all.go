@@ -5,14 +5,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/beside"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
-	"github.com/loopx-project/loopx-migrate/internal/cli/leftovers"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/engine/prune"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // RollbackGivenUp is the only hold that prune without --free can accept.
@@ -22,29 +23,29 @@ const RollbackGivenUp = "rollback_given_up"
 type pruneBatch struct {
 	*Dialog
 	rows  []*goalRow
-	found map[*goalRow]leftovers.Groups
-	total leftovers.Groups
+	found map[*goalRow]render.LeftoverGroups
+	total render.LeftoverGroups
 	// accepted says that --accept gave up every rollback. agreed says that the operator gave up those that
 	// the question listed.
 	accepted, agreed bool
 }
 
 // PruneOne runs prune for one Goal without --free, but with --confirm or an accepted hold.
-func (d *Dialog) PruneOne(ctx context.Context, goal goals.Choice) (*answer.Answer, error) {
+func (d *Dialog) PruneOne(ctx context.Context, goal locate.Choice) (*output.Answer, error) {
 	return d.prune(ctx, []*goalRow{{command: d.NewCommand(goal, nil, "confirm", "yes", "accept", "owner", "reason")}})
 }
 
 // PruneAll runs prune --all.
-func (d *Dialog) PruneAll(ctx context.Context, found []discovery.Found) (*answer.Answer, error) {
+func (d *Dialog) PruneAll(ctx context.Context, found []discovery.Found) (*output.Answer, error) {
 	return d.prune(ctx, d.newGoalRows(found))
 }
 
-func (d *Dialog) prune(ctx context.Context, rows []*goalRow) (*answer.Answer, error) {
-	s := &pruneBatch{Dialog: d, rows: rows, found: map[*goalRow]leftovers.Groups{}, accepted: d.Typed.Has("accept")}
+func (d *Dialog) prune(ctx context.Context, rows []*goalRow) (*output.Answer, error) {
+	s := &pruneBatch{Dialog: d, rows: rows, found: map[*goalRow]render.LeftoverGroups{}, accepted: d.Typed.Has("accept")}
 	if err := s.listLeftovers(ctx); err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done, Headline: s.total.DescribeFreeableSpace(), Tables: []screen.Table{s.table()}}
+	a := &output.Answer{Status: output.Done, Headline: s.total.DescribeFreeableSpace(), Tables: []screen.Table{s.table()}}
 	if !d.Typed.Has("all") {
 		if rows[0].outcome.Refusal != nil {
 			return rows[0].outcome.Answer, nil
@@ -60,12 +61,12 @@ func (d *Dialog) prune(ctx context.Context, rows []*goalRow) (*answer.Answer, er
 	switch {
 	case len(s.leftoversToRemove(s.total))+len(s.total.Rollback) == 0:
 	case !d.Executes:
-		a.Status, a.Next = answer.Preview, d.Typed.WithoutGlobals().With(cmdline.On("confirm")).Argv()
+		a.Status, a.Next = output.Preview, d.Typed.WithoutGlobals().With(cmdline.On("confirm")).Argv()
 	default:
 		s.printLine(a.Headline)
 		s.printNewRows(a.Tables...)
 		if err := s.confirm(ctx); err != nil {
-			return &answer.Answer{Goal: a.Goal}, err
+			return &output.Answer{Goal: a.Goal}, err
 		}
 		a.Sentence, a.Tables = s.execute(ctx), nil
 		a.Headline = a.Sentence
@@ -75,7 +76,7 @@ func (d *Dialog) prune(ctx context.Context, rows []*goalRow) (*answer.Answer, er
 
 // listLeftovers collects the leftovers of each Goal. A failure for one Goal does not stop the others.
 func (s *pruneBatch) listLeftovers(ctx context.Context) error {
-	var every []beside.Leftover
+	var every []prune.Leftover
 	for _, row := range s.rows {
 		a := row.command.Run(ctx)
 		if ctx.Err() != nil {
@@ -86,17 +87,17 @@ func (s *pruneBatch) listLeftovers(ctx context.Context) error {
 		if a.Refusal != nil {
 			row.Status = goalBlocked
 		}
-		s.found[row] = leftovers.Group(a.Leftovers)
+		s.found[row] = render.LeftoverGroup(a.Leftovers)
 		every = append(every, a.Leftovers...)
 		if len(s.leftoversToRemove(s.found[row])) > 0 {
 			row.Status = goalReady
 		}
 	}
-	s.total = leftovers.Group(every)
+	s.total = render.LeftoverGroup(every)
 	return nil
 }
 
-func (s *pruneBatch) leftoversToRemove(found leftovers.Groups) leftovers.List {
+func (s *pruneBatch) leftoversToRemove(found render.LeftoverGroups) render.LeftoverList {
 	switch {
 	case s.accepted:
 		return slices.Concat(found.Free, found.Rollback, found.Originals)
@@ -119,7 +120,7 @@ func (s *pruneBatch) table() screen.Table {
 }
 
 // nameGoals lists the Goals whose leftovers match.
-func (s *pruneBatch) nameGoals(matches func(leftovers.Groups) bool) string {
+func (s *pruneBatch) nameGoals(matches func(render.LeftoverGroups) bool) string {
 	var names []string
 	for _, row := range s.rows {
 		if matches(s.found[row]) {
@@ -129,7 +130,7 @@ func (s *pruneBatch) nameGoals(matches func(leftovers.Groups) bool) string {
 	return strings.Join(names, ", ")
 }
 
-func (s *pruneBatch) endsRollback(found leftovers.Groups) bool {
+func (s *pruneBatch) endsRollback(found render.LeftoverGroups) bool {
 	return len(s.leftoversToRemove(found)) > len(found.Free)
 }
 
@@ -139,7 +140,7 @@ func (s *pruneBatch) confirm(ctx context.Context) (err error) {
 	if s.prompt == nil {
 		return nil
 	}
-	names := s.nameGoals(func(found leftovers.Groups) bool { return len(found.Rollback) > 0 })
+	names := s.nameGoals(func(found render.LeftoverGroups) bool { return len(found.Rollback) > 0 })
 	if names != "" && !s.accepted {
 		s.printLine("The authority has every commit of the original store. Without that store, " + names + " can never be rolled back.")
 		if s.agreed, err = s.prompt.confirm(ctx, "Give up the rollback?"); err != nil {
@@ -158,7 +159,7 @@ func (s *pruneBatch) confirm(ctx context.Context) (err error) {
 
 // execute previews and prunes the Goals one by one, and returns a sentence that says what was freed.
 func (s *pruneBatch) execute(ctx context.Context) string {
-	var freed leftovers.List
+	var freed render.LeftoverList
 	var final []string
 	for _, row := range s.rows {
 		chosen := s.leftoversToRemove(s.found[row])
@@ -182,16 +183,16 @@ func (s *pruneBatch) execute(ctx context.Context) string {
 			}
 		}
 	}
-	text := "Freed " + screen.Size(freed.TotalBytes()) + "."
+	text := "Freed " + human.Size(freed.TotalBytes()) + "."
 	if len(final) > 0 {
-		text += " " + screen.Count(len(final), "migration") + " can no longer be rolled back: " +
+		text += " " + human.Count(len(final), "migration") + " can no longer be rolled back: " +
 			strings.Join(final, ", ") + "."
 	}
 	return text
 }
 
 // firstError returns the error of the first Goal that could not be examined or pruned.
-func (s *pruneBatch) firstError(ctx context.Context, a *answer.Answer) error {
+func (s *pruneBatch) firstError(ctx context.Context, a *output.Answer) error {
 	i := slices.IndexFunc(s.rows, func(row *goalRow) bool { return row.Status == goalBlocked || row.Status == goalFailed })
 	a.Effect = a.Sentence
 	if i < 0 {
@@ -200,7 +201,7 @@ func (s *pruneBatch) firstError(ctx context.Context, a *answer.Answer) error {
 	row := s.rows[i]
 	a.Goal = row.Goal
 	if a.Next == nil {
-		a.Next = row.commandForGoal(cmdline.New(beside.CommandPrune))
+		a.Next = row.commandForGoal(cmdline.New(prune.CommandPrune))
 	}
-	return hold.Refuse(row.outcome.Refusal.Kind, row.Reason, "%s", row.Sentence)
+	return failure.Refuse(row.outcome.Refusal.Kind, row.Reason, "%s", row.Sentence)
 }

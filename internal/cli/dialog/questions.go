@@ -8,17 +8,18 @@ import (
 	"strings"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/engine/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/view"
 )
 
 // longestLease is LoopX's maximum duration of a lease. A dialog waits this long if --wait is not given.
@@ -79,8 +80,8 @@ func (d *Dialog) previewWithAssumedAnswers(ctx context.Context, s *Command, prev
 // omitHandoffRows keeps previews from saying what the question about the handoff mode says.
 func (d *Dialog) omitHandoffRows() {
 	for _, mode := range handoffModes {
-		text := wording.Handoff(cutover.Plan{Mode: &manifest.Mode{To: mode}})
-		d.shownInPlan = append(d.shownInPlan, cutover.Note{Label: wording.HandoffLabel, Text: text})
+		text := render.Handoff(cutover.Plan{Mode: &manifest.Mode{To: mode}})
+		d.shownInPlan = append(d.shownInPlan, cutover.Note{Label: render.HandoffLabel, Text: text})
 	}
 }
 
@@ -91,7 +92,7 @@ func (d *Dialog) chooseHandoffMode(ctx context.Context, commands ...*Command) er
 		suggested = "as listed"
 	}
 	for i, mode := range handoffModes {
-		d.write(fmt.Sprintf("  %d  %s  %s\n", i+1, mode, wording.Mode(mode)))
+		d.write(fmt.Sprintf("  %d  %s  %s\n", i+1, mode, render.Mode(mode)))
 	}
 	mode, err := d.prompt.choose(ctx, "Handoff mode?", suggested, handoffModes...)
 	if mode == "" {
@@ -109,9 +110,9 @@ func (d *Dialog) chooseHandoffMode(ctx context.Context, commands ...*Command) er
 func (d *Dialog) askToAcceptHolds(ctx context.Context, group hold.Group) (bool, error) {
 	defer d.printLine("")
 	distinct := hold.Group{Code: group.Code, Holds: hold.OncePerRecord(group.Holds)} // Goals may share a record
-	d.printLine(screen.Coded(view.Sentence(wording.Hold(group)), group.Code+": "+distinct.Examples()))
+	d.printLine(screen.Coded(render.Sentence(render.Hold(group)), group.Code+": "+distinct.Examples()))
 	if reason.Of(group.Code).OfValue && len(group.Holds) > 1 {
-		for _, line := range wording.HoldSubjects(group) {
+		for _, line := range render.HoldSubjects(group) {
 			d.printLine(line)
 		}
 	}
@@ -157,12 +158,12 @@ func (d *Dialog) confirmMove(ctx context.Context, action string, leases []hold.H
 		for _, h := range leases {
 			d.printLine("On " + h.Record + ", " + h.Detail + ".")
 		}
-		if move := commands[0].Line; move.Name() == cutover.CommandCutover && !storename.IsMarkdown(move.Value("to")) {
+		if move := commands[0].Line; move.Name() == request.CommandCutover && !storename.IsMarkdown(move.Value("to")) {
 			d.printLine("LoopX 2 can release such a lease (loopx task-lease release), but not complete its Todo.")
 		}
-		wait := "wait for " + screen.Count(len(leases), "lease")
+		wait := "wait for " + human.Count(len(leases), "lease")
 		if d.Wait > 0 {
-			wait = "wait up to " + screen.Span(d.Wait)
+			wait = "wait up to " + human.Span(d.Wait)
 		}
 		first = append(first, wait)
 	}
@@ -185,7 +186,7 @@ func (d *Dialog) postponeLeaseWait(s *Command) {
 // nil otherwise.
 func (d *Dialog) leasesToWaitFor(preview *Outcome) []hold.Hold {
 	holds := preview.holds()
-	if d.prompt == nil || preview.Command != cutover.CommandCutover && preview.Command != cutover.CommandRollback ||
+	if d.prompt == nil || preview.Command != request.CommandCutover && preview.Command != request.CommandRollback ||
 		!canResolveInteractively(holds) || slices.ContainsFunc(holds, func(h hold.Hold) bool { return !reason.Of(h.Code).EndsWithLease }) {
 		return nil
 	}

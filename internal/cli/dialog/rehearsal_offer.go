@@ -6,19 +6,18 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // checkRehearsalIsPossible reports whether this machine can start a private server, and notes the cause if it cannot.
 func (d *Dialog) checkRehearsalIsPossible() bool {
-	needsServer := wording.RehearseCommand(authority.KindPostgreSQL, "FILE").Has("server")
+	needsServer := render.RehearseCommand(authority.KindPostgreSQL, "FILE").Has("server")
 	if needsServer {
 		d.whyHoldRemains[hold.RehearsalMissing] = "PostgreSQL's server programs were not found. " + rehearseElsewhere
 	}
@@ -31,13 +30,13 @@ const rehearseElsewhere = "To rehearse in a disposable database, answer no and r
 func (d *Dialog) rehearseMove(ctx context.Context, s *Command, preview *Outcome) error {
 	file := filepath.Join(os.TempDir(), "loopx-rehearsal-"+preview.Plan().OperationID+".json")
 	oneCycle := cmdline.Separate("operations", "1") // it is rounded up, and a cycle has every kind of operation
-	rehearse := s.Derive(wording.RehearseCommand(authority.KindPostgreSQL, file).With(oneCycle))
+	rehearse := s.Derive(render.RehearseCommand(authority.KindPostgreSQL, file).With(oneCycle))
 	rehearse.Line = withServerOfMove(rehearse.Line, s.Line) // the private server takes that database's format
 	result := rehearse.Run(ctx)
 	if result.Refusal != nil {
 		return d.askToDoWithoutRehearsal(ctx, s, preview, result)
 	}
-	report := wording.RehearsalPassed(result.Rehearsal.Environment.LoopX) + "."
+	report := render.RehearsalPassed(result.Rehearsal.Environment.LoopX) + "."
 	if d.Typed.Has("details") {
 		report += " Its result is in " + file
 	}
@@ -52,7 +51,7 @@ func (d *Dialog) askToDoWithoutRehearsal(ctx context.Context, s *Command, previe
 	hasNoServer := slices.Contains([]string{"server_programs_missing", "private_server_failed"}, failed.Refusal.Reason)
 	for _, group := range acceptableHoldGroups(preview.holds()) {
 		if hasNoServer && group.Code == hold.RehearsalMissing {
-			d.whyHoldRemains[group.Code] = view.Sentence(failed.Refusal.Sentence) + " " + rehearseElsewhere
+			d.whyHoldRemains[group.Code] = render.Sentence(failed.Refusal.Sentence) + " " + rehearseElsewhere
 			return d.resolveHoldGroup(ctx, s, group)
 		}
 	}
@@ -60,11 +59,11 @@ func (d *Dialog) askToDoWithoutRehearsal(ctx context.Context, s *Command, previe
 }
 
 // adviseContinuing gives an ended dialog the command that keeps its rehearsal and, after an interruption, its tenant.
-func (d *Dialog) adviseContinuing(ctx context.Context, ended *answer.Answer, s *Command) {
+func (d *Dialog) adviseContinuing(ctx context.Context, ended *output.Answer, s *Command) {
 	hasRehearsed := s.Line.Has("rehearsal") && !d.Typed.Has("rehearsal")
 	if hasRehearsed || (ctx.Err() != nil && d.tenant != "") {
 		retry := d.typedWithTenant().WithoutGlobals().With(s.Line.Select("rehearsal")...)
-		ended.SetNext(answer.NextStep{Argv: retry.Argv()})
+		ended.SetNext(output.NextStep{Argv: retry.Argv()})
 	}
 }
 
@@ -82,7 +81,7 @@ func (b *batch) rehearsalCommandsTable() screen.Table {
 			move = move.Without("writers-stopped", "handoff-mode", "accept", "owner", "reason")
 		}
 		move = move.With(cmdline.On("confirm"))
-		for _, line := range []cmdline.Line{wording.RehearseCommand(b.request.To.Kind, file), move} {
+		for _, line := range []cmdline.Line{render.RehearseCommand(b.request.To.Kind, file), move} {
 			t.Add(cmdline.Split(row.commandForGoal(line)).WithGlobalsOf(row.command.Line).Offer(b.Program...))
 		}
 	}
@@ -90,11 +89,11 @@ func (b *batch) rehearsalCommandsTable() screen.Table {
 }
 
 // advisePromotionWithEvidence returns the typed promote with the file that the declined hold asks for.
-func (d *Dialog) advisePromotionWithEvidence() answer.NextStep {
+func (d *Dialog) advisePromotionWithEvidence() output.NextStep {
 	flag := "qualification"
 	if d.declined.Code == hold.RehearsalMissing {
 		flag = "rehearsal"
 	}
 	retry := d.Typed.WithoutGlobals().Without(flag).With(cmdline.Separate(flag, "FILE"))
-	return answer.NextStep{Argv: retry.Argv(), Need: advice.ForHold(d.declined.Holds[0])}
+	return output.NextStep{Argv: retry.Argv(), Need: advice.ForHold(d.declined.Holds[0])}
 }

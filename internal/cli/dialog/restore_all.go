@@ -9,18 +9,20 @@ import (
 	"slices"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/answer"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/engine/transfer"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 // restoreBatch restores each Goal of a backup whose project is under this user's home folder. Like a batch of
@@ -48,8 +50,8 @@ type RestoreSource struct {
 
 // RestoreAll restores the sources into the projects below home. The warnings are about files that were not chosen.
 func (d *Dialog) RestoreAll(
-	ctx context.Context, request cutover.Request, home string, sources []RestoreSource, warnings []string,
-) (*answer.Answer, error) {
+	ctx context.Context, request request.Request, home string, sources []RestoreSource, warnings []string,
+) (*output.Answer, error) {
 	r := &restoreBatch{batch: &batch{Dialog: d, request: request}, projects: map[*goalRow]transfer.Project{}}
 	for _, warning := range warnings {
 		r.remarks.Add("Warning", warning)
@@ -69,11 +71,11 @@ func (d *Dialog) RestoreAll(
 	if err := r.checkOneServerIsGivenUp(); err != nil {
 		return nil, err
 	}
-	a := &answer.Answer{Status: answer.Done}
+	a := &output.Answer{Status: output.Done}
 	a.Fact("goals", r.rows)
 	r.printNewRows(append(r.previewTables(), r.table(), r.holdsTable(), r.remarks)...)
 	if !d.Executes {
-		a.Status = answer.Preview
+		a.Status = output.Preview
 		if len(r.rowsWithStatus(goalReady))+len(r.rowsShownAs(goalUnconfirmed)) > 0 {
 			a.Next = d.Typed.WithoutGlobals().WithFirst(cmdline.On("confirm")).Argv()
 		}
@@ -84,7 +86,7 @@ func (d *Dialog) RestoreAll(
 	}
 	r.printNewRows(r.previewTables()...) // prints only the rows that the replies have changed
 	if ready := r.rowsWithStatus(goalReady); len(ready) > 0 {
-		if err := r.askForConfirmation(ctx, "Restore "+screen.Count(len(ready), "Goal")+" now?"); err != nil {
+		if err := r.askForConfirmation(ctx, "Restore "+human.Count(len(ready), "Goal")+" now?"); err != nil {
 			return a, err
 		}
 		r.execute(ctx, ready)
@@ -96,7 +98,7 @@ func (d *Dialog) RestoreAll(
 // addGoal adds a Goal's row and looks for its project. If the Goal cannot be previewed, the row says why.
 func (r *restoreBatch) addGoal(choice RestoreSource, home string) {
 	row := &goalRow{Goal: choice.GoalID, Status: goalBlocked}
-	row.command = r.NewCommand(goals.Choice{GoalID: choice.GoalID}, nil, "all", "confirm", "yes", "handoff-mode", "accept", "owner", "reason")
+	row.command = r.NewCommand(locate.Choice{GoalID: choice.GoalID}, nil, "all", "confirm", "yes", "handoff-mode", "accept", "owner", "reason")
 	row.command.Line.Arguments = []string{cmp.Or(choice.Folder, choice.Path)} // printed commands run in other folders
 	r.rows = append(r.rows, row)
 	if choice.Absence != "" && choice.HandOver == "" {
@@ -188,9 +190,9 @@ func (r *restoreBatch) addFollowUpCommands(row *goalRow, a *Outcome) {
 	}
 	next := a.NextLine.WithGlobalsOf(row.command.Line).WithGlobal("goal-id", row.Goal).WithFirst(cmdline.On("confirm"))
 	switch name := next.Name(); {
-	case name == cutover.CommandAdopt && next.Has("to"):
+	case name == request.CommandAdopt && next.Has("to"):
 		add("use the server of ", next)
-	case name == cutover.CommandAdopt:
+	case name == request.CommandAdopt:
 		r.needsAdoption = true
 	case name != migrate.Restore, next.HasValue("take", transfer.TakeHistory):
 	case next.Has("take"):
@@ -201,8 +203,8 @@ func (r *restoreBatch) addFollowUpCommands(row *goalRow, a *Outcome) {
 }
 
 // adviseAdoption advises one adopt for all Goals. That is the next command only if no restore remains to be done.
-func (r *restoreBatch) adviseAdoption(a *answer.Answer, isComplete bool) {
-	adopt := cmdline.New(cutover.CommandAdopt, cmdline.On("all"))
+func (r *restoreBatch) adviseAdoption(a *output.Answer, isComplete bool) {
+	adopt := cmdline.New(request.CommandAdopt, cmdline.On("all"))
 	if isComplete && a.Next == nil {
 		a.Next = adopt.Argv()
 		return
@@ -236,7 +238,7 @@ func (r *restoreBatch) previewTables() (tables []screen.Table) {
 }
 
 func (r *restoreBatch) table() screen.Table {
-	t := screen.Table{Title: "Restore " + screen.Count(len(r.rows), "Goal"), Head: []string{"goal", "project", "plan"}}
+	t := screen.Table{Title: "Restore " + human.Count(len(r.rows), "Goal"), Head: []string{"goal", "project", "plan"}}
 	for _, row := range r.rows {
 		plan := map[string]string{goalReady: "restore", goalUnconfirmed: "restore, if confirmed", goalWaiting: "blocked by leases",
 			goalBlocked: "blocked", goalSkipped: "skip: " + row.Sentence}[row.shownStatus()]
@@ -257,10 +259,10 @@ func (r *restoreBatch) execute(ctx context.Context, ready []*goalRow) {
 		row.recordResult(goalMoved, a)
 		if a.Refusal != nil {
 			row.Status = goalFailed
-			r.printLine(screen.Clean(fmt.Sprintf("[%d/%d] %s: %s", i+1, len(ready), row.Goal, view.Sentence(row.Sentence+" ("+row.Reason+")"))))
+			r.printLine(human.Clean(fmt.Sprintf("[%d/%d] %s: %s", i+1, len(ready), row.Goal, render.Sentence(row.Sentence+" ("+row.Reason+")"))))
 			continue
 		}
-		r.printLine(screen.Clean(fmt.Sprintf("[%d/%d] %s %s", i+1, len(ready), a.Sentence, view.Sentence(a.Health.Summary))))
+		r.printLine(human.Clean(fmt.Sprintf("[%d/%d] %s %s", i+1, len(ready), a.Sentence, render.Sentence(a.Health.Summary))))
 		var warnings screen.Table
 		for _, note := range a.Notes {
 			warnings.Add(note.Label, note.Text)
@@ -271,19 +273,19 @@ func (r *restoreBatch) execute(ctx context.Context, ready []*goalRow) {
 }
 
 // pointToStepsAfterLoss names the Goals that were restored although commits were given up.
-func (r *restoreBatch) pointToStepsAfterLoss(a *answer.Answer) {
+func (r *restoreBatch) pointToStepsAfterLoss(a *output.Answer) {
 	afterLoss := slices.DeleteFunc(r.rowsWithStatus(goalMoved), func(row *goalRow) bool {
 		return !slices.ContainsFunc([]string{reason.ServerLost, hold.CommitsMissing, hold.OtherCommits}, row.command.accepts)
 	})
 	if len(afterLoss) > 0 {
-		a.Show(screen.Pairs("", screen.WarningLabel, "agents may hold receipts for lost commits of "+joinGoalIDs(afterLoss)+
+		a.Show(screen.Pairs("", human.WarningLabel, "agents may hold receipts for lost commits of "+joinGoalIDs(afterLoss)+
 			"; take the steps in docs/recovery.md#after-accepting-a-loss"))
 	}
 }
 
 // summarize counts the Goals, prints a command for each Goal that was not restored, and returns the first
 // error.
-func (r *restoreBatch) summarize(a *answer.Answer) error {
+func (r *restoreBatch) summarize(a *output.Answer) error {
 	r.addStatusCounts(a)
 	a.Warnings = r.warnings
 	defer r.warnOfSkippedGoals(a) // after the next command is chosen
@@ -320,16 +322,16 @@ func (r *restoreBatch) summarize(a *answer.Answer) error {
 	}
 	switch {
 	case len(troubled) > 0:
-		kind := hold.KindRefused
+		kind := failure.KindRefused
 		if first := troubled[0]; first.Status == goalFailed {
 			kind = first.outcome.Refusal.Kind
 		}
 		code := map[string]string{goalFailed: troubled[0].Reason, goalBlocked: "goals_blocked"}[troubled[0].Status]
-		return hold.Refuse(kind, code, "%s cannot be restored, first %s: %s",
-			screen.Count(len(troubled), "Goal"), troubled[0].Goal, troubled[0].Sentence).
+		return failure.Refuse(kind, code, "%s cannot be restored, first %s: %s",
+			human.Count(len(troubled), "Goal"), troubled[0].Goal, troubled[0].Sentence).
 			WithRemedy(cmp.Or(troubled[0].Remedy, "run the Goal's own command, which says how to continue"))
 	case len(r.withoutProject) == len(r.rows):
-		return hold.Refuse(hold.KindRefused, "folder_missing", "none of the projects was found at the path that is listed for it").
+		return failure.Refuse(failure.KindRefused, "folder_missing", "none of the projects was found at the path that is listed for it").
 			WithRemedy("check the projects out at those paths; only a project that is elsewhere needs its own command, in its folder")
 	}
 	return r.blockedGoalsError(a)

@@ -3,13 +3,13 @@ package dialog
 import (
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // A server is lost for all its Goals at once, so restore --all takes one decision for them. Its hold names only a
@@ -25,7 +25,7 @@ func (e *Env) locateServer(row *goalRow) manifest.Binding {
 		return manifest.Binding{}
 	}
 	snapshot, _ := flow.Folder.Load() // the selector is enough, unless the Goal is frozen
-	return side.LocateInServer(flow.Goal(), snapshot.Manifest)
+	return storeops.LocateInServer(flow.Goal(), snapshot.Manifest)
 }
 
 // shareOneServer reports whether the Goals are known to be in one database.
@@ -44,7 +44,7 @@ func (r *restoreBatch) checkOneServerIsGivenUp() error {
 	if len(accepting) == 0 || r.shareOneServer(accepting) {
 		return nil
 	}
-	return hold.Refuse(hold.KindUsage, "hold_accepted_by_record",
+	return failure.Refuse(failure.KindUsage, "hold_accepted_by_record",
 		"%s are in different databases, so the hold %s must be accepted for one Goal at a time, without --all",
 		joinGoalIDs(accepting), reason.ServerLost)
 }
@@ -62,16 +62,16 @@ func (r *restoreBatch) rowsOfLostServer() []*goalRow {
 }
 
 // adviseGivingUpServer returns a restore that accepts the loss of the Goals' server.
-func (e *Env) adviseGivingUpServer(restore cmdline.Line, rows []*goalRow) answer.NextStep {
+func (e *Env) adviseGivingUpServer(restore cmdline.Line, rows []*goalRow) output.NextStep {
 	command := Command{Line: restore}
 	for _, row := range rows {
 		command.addFlags(cmdline.Separate("accept", reason.ServerLost+":"+e.locateServer(row).Tenant))
 	}
 	if !restore.Has("reason") {
 		command.Line = command.Line.Without("owner").
-			With(cmdline.Separate("owner", answer.OwnerToFill), cmdline.Separate("reason", answer.ReasonToFill))
+			With(cmdline.Separate("owner", output.OwnerToFill), cmdline.Separate("reason", output.ReasonToFill))
 	}
-	return answer.NextStep{
+	return output.NextStep{
 		Argv: command.Line.Argv(),
 		Need: "make sure that the server is gone for good or cannot be repaired",
 		Ends: string(authority.KindSQLite),

@@ -5,19 +5,19 @@ import (
 	"slices"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/goal/backup"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/status/reconcile"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // copyOffer is the restore of a local copy that the status of one Goal advises.
 type copyOffer struct {
 	row  *goalRow
-	step answer.NextStep
+	step output.NextStep
 	file string
 }
 
@@ -36,7 +36,7 @@ func findCopyOffer(row *goalRow) (offer copyOffer, found bool) {
 
 // offerLocalCopies adds to the answer of status --all one restore for the Goals whose copies are in one folder.
 // Further folders are left to the next status.
-func (e *Env) offerLocalCopies(a *answer.Answer, failing []*goalRow) {
+func (e *Env) offerLocalCopies(a *output.Answer, failing []*goalRow) {
 	var first copyOffer
 	var rows []*goalRow
 	for _, row := range failing {
@@ -59,7 +59,7 @@ func (e *Env) offerLocalCopies(a *answer.Answer, failing []*goalRow) {
 		restore = cmdline.Split(first.row.commandForGoal(cmdline.Split(first.step.Argv)))
 	}
 	if !first.givesUpServer() {
-		a.SetNext(answer.NextStep{Argv: restore.Argv(), Need: first.step.Need, Ends: first.step.Ends})
+		a.SetNext(output.NextStep{Argv: restore.Argv(), Need: first.step.Need, Ends: first.step.Ends})
 		return
 	}
 	e.explainWhichServerIsLost(a, rows)
@@ -69,7 +69,7 @@ func (e *Env) offerLocalCopies(a *answer.Answer, failing []*goalRow) {
 		giveUp.Need = repair.Need + "; " + giveUp.Need
 		a.SetNext(giveUp)
 	case len(a.Next) > 0:
-		a.SetNext(answer.NextStep{Argv: slices.Clone(a.Next), Need: repair.Need, Ends: repair.Ends}, giveUp)
+		a.SetNext(output.NextStep{Argv: slices.Clone(a.Next), Need: repair.Need, Ends: repair.Ends}, giveUp)
 	default:
 		a.SetNext(giveUp)
 	}
@@ -85,7 +85,7 @@ func (e *Env) mayHaveUnexaminedGoals() bool {
 }
 
 // explainWhichServerIsLost says which server a restore means. Others with the same tenant may be unreachable too.
-func (e *Env) explainWhichServerIsLost(a *answer.Answer, rows []*goalRow) {
+func (e *Env) explainWhichServerIsLost(a *output.Answer, rows []*goalRow) {
 	flow, err := e.OpenFlow(rows[0].command)
 	if err != nil {
 		return // the Goal's row reports it

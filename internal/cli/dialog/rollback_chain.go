@@ -3,10 +3,10 @@ package dialog
 import (
 	"context"
 
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/records"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/records"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -28,7 +28,7 @@ func (d *Dialog) undoUnfinishedMove(ctx context.Context, rollback *Command, refu
 	move := refused.Unfinished
 	subject := "The migration of " + refused.Goal
 	if !move.IsBeingAborted {
-		abort := rollback.Derive(cmdline.New(cutover.CommandAbort))
+		abort := rollback.Derive(cmdline.New(request.CommandAbort))
 		preview := abort.Run(ctx)
 		if canExecuteOn(move, preview) {
 			d.printParagraph(subject + " is unfinished, so abort undoes it. Nothing is lost.")
@@ -38,7 +38,7 @@ func (d *Dialog) undoUnfinishedMove(ctx context.Context, rollback *Command, refu
 			return refused, nil
 		}
 	}
-	resume := rollback.Derive(cmdline.New(cutover.CommandResume))
+	resume := rollback.Derive(cmdline.New(request.CommandResume))
 	preview := resume.Run(ctx)
 	if !canExecuteOn(move, preview) {
 		return refused, nil
@@ -77,7 +77,7 @@ func (d *Dialog) rollBackResumedMove(ctx context.Context, rollback *Command, res
 	preview := rollback.Run(ctx)
 	if plan := preview.Result.Plan; plan != nil && plan.MigrationID != resumed.Result.MigrationID {
 		const cause = "another migration has followed the interrupted one"
-		return nil, hold.Refuse(hold.KindConflict, "plan_changed", cause).
+		return nil, failure.Refuse(failure.KindConflict, "plan_changed", cause).
 			WithRemedy("decide whether that later migration should be undone")
 	}
 	return d.confirmAndExecute(ctx, rollback, preview)

@@ -10,8 +10,9 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -27,7 +28,7 @@ type chainCase struct {
 func changeManifest(o *Outcome) { o.Result.Plan.Manifest = authority.DigestOf([]byte("later")) }
 
 func failCheck(o *Outcome) {
-	o.Refuse(hold.Refuse(hold.KindUnproved, "loopx_check_failed", "it failed"))
+	o.Refuse(failure.Refuse(failure.KindUnproved, "loopx_check_failed", "it failed"))
 }
 
 var chainCases = []chainCase{
@@ -38,7 +39,7 @@ var chainCases = []chainCase{
 	{
 		name:    "the abort would lose commits",
 		command: "abort",
-		change:  func(o *Outcome) { o.Refuse(hold.Refuse(hold.KindRefused, hold.CommitsLost, "it took commits")) },
+		change:  func(o *Outcome) { o.Refuse(failure.Refuse(failure.KindRefused, hold.CommitsLost, "it took commits")) },
 	},
 	{
 		name:    "an import may be following",
@@ -96,7 +97,7 @@ func TestRollbackInAScriptUndoesOnlyTheMoveThatItHasMet(t *testing.T) {
 func TestDeclinedRollbackSaysThatTheMoveWasFinished(t *testing.T) {
 	program := &fakeProgram{isUnfinished: true, isPublished: true}
 	d := program.newDialog(t, "rollback", &operator{question: "Roll back now?", reply: "n\n"})
-	a, _, err := d.Confirm(t.Context(), goals.Choice{})
+	a, _, err := d.Confirm(t.Context(), locate.Choice{})
 	assert.ErrorContains(t, err, "did not confirm")
 	assert.Equal(t, "resume", program.listChanges())
 	assert.Equal(t, "The interrupted migration was finished. Nothing else was changed.", a.Effect)

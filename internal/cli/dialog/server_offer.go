@@ -5,10 +5,10 @@ import (
 	"context"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 const defaultTenant = "default"
@@ -36,15 +36,15 @@ func (d *Dialog) askTenant(ctx context.Context, inUse []string) error {
 	defer d.printLine("")
 	first, suggestedTenant := "Choose a name for your Goals in this database. Tenant?", defaultTenant
 	if len(inUse) > 0 {
-		suggestedTenant = screen.Clean(inUse[0])
-		first = screen.Clean("This database has Goals in " + strings.Join(inUse[:min(3, len(inUse))], ", ") + ". Tenant?")
+		suggestedTenant = human.Clean(inUse[0])
+		first = human.Clean("This database has Goals in " + strings.Join(inUse[:min(3, len(inUse))], ", ") + ". Tenant?")
 	}
 	for question := first; ; question = "That is not a usable name. Tenant?" {
 		reply, typed, err := d.prompt.askText(ctx, question+" [Enter: "+suggestedTenant+"] ")
 		if !typed {
 			return cmp.Or(err, notConfirmedError())
 		}
-		if d.tenant = cmp.Or(reply, suggestedTenant); canonical.ValidID(d.tenant) && screen.Clean(d.tenant) == d.tenant {
+		if d.tenant = cmp.Or(reply, suggestedTenant); canonical.ValidID(d.tenant) && human.Clean(d.tenant) == d.tenant {
 			return nil
 		}
 	}
@@ -64,7 +64,7 @@ func (b *batch) offerSchema(ctx context.Context, s *Command) error {
 	}
 	b.printNewRows(install.preview.Tables...)
 	b.printLine("To read the SQL first, or to choose the roles or the format, answer no and run pg install yourself.")
-	if err := b.askForConfirmation(ctx, wording.Question(install.preview.Command)); err != nil {
+	if err := b.askForConfirmation(ctx, render.Question(install.preview.Command)); err != nil {
 		return err
 	}
 	return b.installSchema(ctx, install)

@@ -4,22 +4,22 @@ import (
 	"context"
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/discovery"
-	"github.com/loopx-project/loopx-migrate/internal/cli/goallist"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/cli/strict"
-	"github.com/loopx-project/loopx-migrate/internal/cli/wording"
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/status/health"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // ExamineAll runs status or inspect for each Goal. If any fail, it returns the highest exit status.
-func (e *Env) ExamineAll(ctx context.Context, found []discovery.Found) (*answer.Answer, error) {
+func (e *Env) ExamineAll(ctx context.Context, found []discovery.Found) (*output.Answer, error) {
 	rows := e.newGoalRows(found)
 	var failing, stopped []*goalRow
 	for _, row := range rows {
@@ -39,7 +39,7 @@ func (e *Env) ExamineAll(ctx context.Context, found []discovery.Found) (*answer.
 			stopped = append(stopped, row)
 		}
 	}
-	a := &answer.Answer{Status: answer.Done, Sentence: screen.Count(len(rows), "Goal") + "."}
+	a := &output.Answer{Status: output.Done, Sentence: human.Count(len(rows), "Goal") + "."}
 	a.Fact("goals", rows)
 	if e.Typed.Name() == "inspect" {
 		showInspections(a, rows)
@@ -51,13 +51,13 @@ func (e *Env) ExamineAll(ctx context.Context, found []discovery.Found) (*answer.
 	slices.SortStableFunc(stopped, byExit)
 	switch {
 	case len(stopped) > 0 && !stopped[0].failsPlainStatus():
-		a.Sentence += " " + view.Sentence(stopped[0].outcome.Health.Summary)
+		a.Sentence += " " + render.Sentence(stopped[0].outcome.Health.Summary)
 		a.Next = e.adviseBlockedGoals(a, stopped, rows)
 	case len(failing) > 0 && slices.Concat(stopped, failing)[0].command != nil:
 		first := slices.Concat(stopped, failing)[0]
 		a.Next = first.commandForGoal(first.command.step())
 		if migrating := slices.DeleteFunc(slices.Clone(stopped), func(r *goalRow) bool { return !r.needsCutover() }); len(migrating) > 0 {
-			a.SetNext(answer.NextStep{Argv: a.Next}, answer.NextStep{Argv: e.adviseBlockedGoals(a, migrating, rows)})
+			a.SetNext(output.NextStep{Argv: a.Next}, output.NextStep{Argv: e.adviseBlockedGoals(a, migrating, rows)})
 		}
 	}
 	if len(failing) == 0 {
@@ -65,61 +65,61 @@ func (e *Env) ExamineAll(ctx context.Context, found []discovery.Found) (*answer.
 	}
 	e.offerLocalCopies(a, failing)
 	worst := failing[0]
-	return a, hold.Refuse(worst.outcome.Refusal.Kind, worst.Reason, "there is a problem with %d of %s, such as %s", len(failing), screen.Count(len(rows), "Goal"), worst.Goal)
+	return a, failure.Refuse(worst.outcome.Refusal.Kind, worst.Reason, "there is a problem with %d of %s, such as %s", len(failing), human.Count(len(rows), "Goal"), worst.Goal)
 }
 
-func showStatuses(a *answer.Answer, rows []*goalRow) {
-	found := make([]goals.State, len(rows))
+func showStatuses(a *output.Answer, rows []*goalRow) {
+	found := make([]render.GoalState, len(rows))
 	for i, row := range rows {
-		health := row.outcome.Health
-		if health.Answer == "" {
-			health = cutover.Unexamined(row.Goal, row.outcome.Refusal)
+		verdictOfHealth := row.outcome.Health
+		if verdictOfHealth.Answer == "" {
+			verdictOfHealth = cutover.Unexamined(row.Goal, row.outcome.Refusal)
 		}
-		if row.Reason == strict.Code && health.Answer == "yes" && !strict.HasFailingWarning(health) {
-			health.Warnings = append(health.Warnings, cutover.Warning{Summary: row.Sentence}) // no other row would say why
+		if row.Reason == health.StrictCode && verdictOfHealth.Answer == "yes" && !health.HasFailingWarning(verdictOfHealth) {
+			verdictOfHealth.Warnings = append(verdictOfHealth.Warnings, health.Warning{Summary: row.Sentence}) // no other row would say why
 		}
-		found[i] = goals.State{Goal: row.Goal, Authority: string(row.store), State: row.Status, Health: &health}
+		found[i] = render.GoalState{Goal: row.Goal, Authority: string(row.store), State: row.Status, Health: &verdictOfHealth}
 	}
-	a.Headline = goallist.Summarize(found)
-	goallist.Show(a, found)
+	a.Headline = output.SummarizeGoals(found)
+	output.ShowGoals(a, found)
 }
 
-func showInspections(a *answer.Answer, rows []*goalRow) {
+func showInspections(a *output.Answer, rows []*goalRow) {
 	table := screen.Table{Head: []string{"goal", "store", "state"}}
-	var problems goallist.Findings
+	var problems output.GoalFindings
 	for _, row := range rows {
 		state, groups := "no holds", hold.ByKind(row.outcome.holds())
 		for _, group := range groups {
-			state = screen.Count(len(groups), "hold")
+			state = human.Count(len(groups), "hold")
 			problems.Add(row.Goal, group.Code, group.Means())
 		}
 		if row.outcome.Refusal != nil && len(groups) == 0 {
 			state = "cannot move"
 			problems.Add(row.Goal, row.Reason, row.Sentence)
 		}
-		table.Mark(row.outcome.Refusal != nil, row.Goal, wording.Store(row.store), state)
+		table.Mark(row.outcome.Refusal != nil, row.Goal, render.StoreName(row.store), state)
 	}
 	a.Show(table, problems.Table("Needs attention"))
 }
 
 // failsPlainStatus reports whether the Goal's status would fail even without --strict.
 func (r *goalRow) failsPlainStatus() bool {
-	return r.outcome.Refusal != nil && r.Reason != strict.Code
+	return r.outcome.Refusal != nil && r.Reason != health.StrictCode
 }
 
 // needsCutover reports whether agents cannot work on the Goal only because it has not been migrated.
 func (r *goalRow) needsCutover() bool {
-	return r.outcome.Health.Answer == "no" && !r.failsPlainStatus() && r.outcome.NextLine.Name() == cutover.CommandCutover
+	return r.outcome.Health.Answer == "no" && !r.failsPlainStatus() && r.outcome.NextLine.Name() == request.CommandCutover
 }
 
 // adviseBlockedGoals returns the next command for the first Goal on which agents cannot work. If several
 // Goals need a cutover, and cutover --all would move no Goal that was put where it is on purpose, it returns that command instead.
 // Otherwise it names them in the answer.
-func (e *Env) adviseBlockedGoals(a *answer.Answer, stopped, all []*goalRow) []string {
+func (e *Env) adviseBlockedGoals(a *output.Answer, stopped, all []*goalRow) []string {
 	first := stopped[0]
 	shouldStay := func(r *goalRow) bool {
 		isBlocked := r.store == "" || r.store == authority.KindLegacy && r.failsPlainStatus()
-		isUnmigrated := r.outcome.NextLine.Name() == cutover.CommandCutover && r.store != authority.KindPostgreSQL
+		isUnmigrated := r.outcome.NextLine.Name() == request.CommandCutover && r.store != authority.KindPostgreSQL
 		return !isUnmigrated && r.store != authority.KindSQLite && !isBlocked
 	}
 	if len(stopped) == 1 || !first.needsCutover() || slices.ContainsFunc(all, shouldStay) {
@@ -133,7 +133,7 @@ func (e *Env) adviseBlockedGoals(a *answer.Answer, stopped, all []*goalRow) []st
 		}
 		return first.commandForGoal(first.outcome.NextLine)
 	}
-	next := cmdline.New(cutover.CommandCutover, cmdline.On("all"), cmdline.Separate("to", "sqlite"))
+	next := cmdline.New(request.CommandCutover, cmdline.On("all"), cmdline.Separate("to", "sqlite"))
 	selected, _, err := e.SelectGoals()
 	isListed := func(found discovery.Found, r *goalRow) bool {
 		return r.command != nil && found.Set.Choice.Registry == r.command.Choice.Registry

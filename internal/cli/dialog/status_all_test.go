@@ -6,25 +6,25 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/goals"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/status/health"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 func TestStoppedGoalsBesideOneInPostgreSQLAreMigratedOneByOne(t *testing.T) {
-	rows := []*goalRow{{Goal: "shop", store: authority.KindPostgreSQL, outcome: &Outcome{Answer: &answer.Answer{}}}}
+	rows := []*goalRow{{Goal: "shop", store: authority.KindPostgreSQL, outcome: &Outcome{Answer: &output.Answer{}}}}
 	for _, id := range []string{"blog", "wiki", "docs"} {
 		stopped := &Outcome{
-			Answer:   &answer.Answer{},
-			Health:   cutover.Health{Answer: "no"},
+			Answer:   &output.Answer{},
+			Health:   health.Health{Answer: "no"},
 			NextLine: cmdline.New("cutover", cmdline.Separate("to", "sqlite")),
 		}
 		rows = append(rows, &goalRow{Goal: id, store: authority.KindLegacy, outcome: stopped, command: &Command{}})
 	}
-	e := &Env{IsDefaultGoal: func(goals.Choice) bool { return false }}
-	a := &answer.Answer{}
+	e := &Env{IsDefaultGoal: func(locate.Choice) bool { return false }}
+	a := &output.Answer{}
 
 	next := cmdline.Split(e.adviseBlockedGoals(a, rows[1:], rows))
 

@@ -1,11 +1,6 @@
 package screen
 
-import (
-	"io"
-	"os"
-
-	"golang.org/x/term"
-)
+import "os"
 
 // ANSI escape codes for Paint.
 const (
@@ -32,10 +27,4 @@ func WantColor(choice string, terminal bool) bool {
 		return false
 	}
 	return terminal && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
-}
-
-// Terminal reports whether w is a terminal.
-func Terminal(w io.Writer) bool {
-	file, ok := w.(openFile)
-	return ok && term.IsTerminal(int(file.Fd()))
 }

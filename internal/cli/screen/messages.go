@@ -6,11 +6,14 @@ import (
 	"strings"
 
 	"golang.org/x/term"
+
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // Tables renders tables with their titles, separated by empty lines, as suits the stream to.
 func Tables(out *bytes.Buffer, tables []Table, to io.Writer, color bool) error {
-	columns := Width
+	columns := human.Width
 	if file, isFile := to.(openFile); isFile {
 		width, _, _ := term.GetSize(int(file.Fd())) // it fails unless the file is a terminal
 		columns = max(columns, width)
@@ -20,9 +23,9 @@ func Tables(out *bytes.Buffer, tables []Table, to io.Writer, color bool) error {
 			out.WriteByte('\n')
 		}
 		if t.Title != "" {
-			out.WriteString(Paint(Bold, Clean(t.Title), color) + "\n")
+			out.WriteString(Paint(Bold, human.Clean(t.Title), color) + "\n")
 		}
-		if err := t.render(out, Terminal(to), columns); err != nil {
+		if err := t.render(out, system.Terminal(to), columns); err != nil {
 			return err
 		}
 	}
@@ -31,15 +34,15 @@ func Tables(out *bytes.Buffer, tables []Table, to io.Writer, color bool) error {
 
 // Prose formats text for the stream to. For a terminal it wraps lines at Width. For a pipe or a log it keeps
 // each paragraph on one line, so that it can be searched.
-func Prose(to io.Writer, text string) string { return formatProse(text, "", Terminal(to)) }
+func Prose(to io.Writer, text string) string { return formatProse(text, "", system.Terminal(to)) }
 
 // formatProse indents text, and wraps it if wrap is set. Text with several lines is never wrapped, because it
 // is already laid out and may contain commands.
 func formatProse(text, indent string, wrap bool) string {
 	if wrap && !strings.Contains(text, "\n") {
-		return indent + strings.ReplaceAll(Wrap(text, Width-len(indent)), "\n", "\n"+indent)
+		return indent + strings.ReplaceAll(human.Wrap(text, human.Width-len(indent)), "\n", "\n"+indent)
 	}
-	return indent + CleanLines(text, indent+"  ")
+	return indent + human.CleanLines(text, indent+"  ")
 }
 
 // Coded appends a reason code, if there is one, to a sentence in parentheses. Users never see a code without

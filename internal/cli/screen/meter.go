@@ -9,6 +9,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/olekukonko/tablewriter/pkg/twwidth"
+
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // Modes of the progress display.
@@ -31,7 +34,7 @@ type Sign struct {
 	Lasts bool   // the activity runs until it is stopped, so no elapsed time is shown
 }
 
-func (s Sign) count(n uint64) string { return Count(n, strings.TrimSuffix(s.Rows, "s")) }
+func (s Sign) count(n uint64) string { return human.Count(n, strings.TrimSuffix(s.Rows, "s")) }
 
 // When progress is first shown, and how often it is updated.
 const (
@@ -72,7 +75,7 @@ func NewMeter(out io.Writer, now func() time.Time) *Meter {
 func (m *Meter) Mode(mode string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.isLogging = mode == ShowAuto && !Terminal(m.out)
+	m.isLogging = mode == ShowAuto && !system.Terminal(m.out)
 	switch {
 	case m.muted && mode == ShowAuto:
 		mode = ShowNothing
@@ -190,10 +193,10 @@ func (m *Meter) formatProgress(now time.Time) string {
 			if left > 90*time.Second {
 				left = left.Round(time.Minute)
 			}
-			parts = append(parts, "about "+Span(max(left, time.Second))+" left")
+			parts = append(parts, "about "+human.Span(max(left, time.Second))+" left")
 		}
 	case took >= minTimeForEstimate && !s.Lasts:
-		parts = append(parts, "for "+Span(took))
+		parts = append(parts, "for "+human.Span(took))
 	}
 	if s.State != "" {
 		parts = append(parts, s.State)
@@ -226,7 +229,7 @@ func (m *Meter) print(text string) {
 	_ = m.line.Clear() // see show
 	m.silence.endAt(m.now())
 	if strings.Contains(text, "\n") {
-		text = CleanLines(text, "")
+		text = human.CleanLines(text, "")
 	} else {
 		text = Prose(m.out, text)
 	}
@@ -254,15 +257,6 @@ func truncateToWidth(text string, width int) string {
 		return text
 	}
 	return prefixOfWidth(text, width)
-}
-
-// Thousands formats a number with commas as thousands separators.
-func Thousands(n uint64) string {
-	text := fmt.Sprint(n)
-	for i := len(text) - 3; i > 0; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
 }
 
 // prefixOfWidth returns the longest prefix of text that is at most limit columns wide, but at least one rune.

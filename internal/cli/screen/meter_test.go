@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // clocked is a meter whose clock the test moves. No ticker runs.
@@ -84,7 +86,7 @@ func TestRedraw(t *testing.T) {
 func TestFlag(t *testing.T) {
 	for want, d := range map[string]time.Duration{"5m": 5 * time.Minute, "2h": 2 * time.Hour, "1h30m": 90 * time.Minute, "10s": 10 * time.Second,
 		"1m10s": 70 * time.Second, "1ns": 1, "20m": 20 * time.Minute} {
-		if got := Flag(d); got != want {
+		if got := human.FlagDuration(d); got != want {
 			t.Errorf("%s is %q, want %q", d, got, want)
 		}
 	}
@@ -93,7 +95,7 @@ func TestFlag(t *testing.T) {
 func TestSpan(t *testing.T) {
 	for want, d := range map[string]time.Duration{"0 s": -time.Second, "40 s": 40 * time.Second, "47 min": 47*time.Minute + 59*time.Second,
 		"3 h 12 min": 192 * time.Minute, "2 days": 50 * time.Hour} {
-		if got := Span(d); got != want {
+		if got := human.Span(d); got != want {
 			t.Errorf("%s is %q, want %q", d, got, want)
 		}
 	}

@@ -3,6 +3,8 @@ package screen
 import (
 	"io"
 	"strings"
+
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // Offer is a command at the end of a screen.
@@ -19,7 +21,7 @@ func Offers(offers []Offer, prose func(string) string) (lines []string) {
 	for i, offer := range offers {
 		isFurtherCorrection := i > 0 && offer.Purpose == "" && offers[i-1].Purpose == ""
 		if !isFurtherCorrection {
-			lines = append(lines, strings.Split(prose(Clean(offer.label(i == 0))), "\n")...)
+			lines = append(lines, strings.Split(prose(human.Clean(offer.label(i == 0))), "\n")...)
 		}
 		lines = append(lines, "  "+offer.Command)
 	}

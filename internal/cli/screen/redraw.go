@@ -8,12 +8,15 @@ import (
 
 	"github.com/olekukonko/tablewriter/pkg/twwidth"
 	"golang.org/x/term"
+
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // Redraws reports whether w is a terminal that can redraw lines, which a dumb terminal cannot.
 func Redraws(w io.Writer) bool {
 	kind := os.Getenv("TERM")
-	return Terminal(w) && kind != "" && kind != "dumb"
+	return system.Terminal(w) && kind != "" && kind != "dumb"
 }
 
 // Redraw updates the last lines of a terminal in place. It neither hides the cursor nor changes a terminal
@@ -32,7 +35,7 @@ func NewRedraw(out io.Writer) *Redraw {
 				return width, height
 			}
 		}
-		return Width, 24
+		return human.Width, 24
 	}}
 }
 

@@ -11,6 +11,9 @@ import (
 
 	"github.com/olekukonko/tablewriter/pkg/twwidth"
 	"pgregory.net/rapid"
+
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // TestTablesFit: whatever stands in a table, on a terminal no word is broken or lost, and only
@@ -42,8 +45,8 @@ func TestTablesFit(t *testing.T) {
 			t.Fatal(err)
 		}
 		for line := range strings.Lines(fancy.String()) {
-			long := slices.ContainsFunc(strings.Fields(plain.String()), func(word string) bool { return twwidth.Width(word) > Width/3 })
-			if w := twwidth.Width(strings.TrimSuffix(line, "\n")); w > Width && (!long || strings.Contains(line, "│")) {
+			long := slices.ContainsFunc(strings.Fields(plain.String()), func(word string) bool { return twwidth.Width(word) > human.Width/3 })
+			if w := twwidth.Width(strings.TrimSuffix(line, "\n")); w > human.Width && (!long || strings.Contains(line, "│")) {
 				t.Fatalf("%d columns:\n%s", w, fancy.String())
 			}
 		}
@@ -77,7 +80,7 @@ func TestShell(t *testing.T) {
 	word := rapid.StringMatching(`[ -~\n'"$%\\é\x1b\x7f\x{9b}\x{202e}]{0,20}`)
 	rapid.Check(t, func(t *rapid.T) {
 		words := rapid.SliceOfN(word, 1, 5).Draw(t, "words")
-		out, err := exec.Command("sh", "-c", "printf '%s\\0' "+Shell(words)).Output()
+		out, err := exec.Command("sh", "-c", "printf '%s\\0' "+cmdline.Shell(words)).Output()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -89,10 +92,10 @@ func TestShell(t *testing.T) {
 
 // TestWrap: words stay whole.
 func TestWrap(t *testing.T) {
-	if got := Wrap("one two three", 7); got != "one two\nthree" {
+	if got := human.Wrap("one two three", 7); got != "one two\nthree" {
 		t.Errorf("%q", got)
 	}
-	if got := Wrap("abcdefghij kl", 4); got != "abcdefghij\nkl" {
+	if got := human.Wrap("abcdefghij kl", 4); got != "abcdefghij\nkl" {
 		t.Errorf("%q", got)
 	}
 }
@@ -108,7 +111,7 @@ func FuzzClean(f *testing.F) {
 		if err := table.Render(&out, false); err != nil {
 			t.Fatal(err)
 		}
-		for _, shown := range []string{Clean(text), strings.ReplaceAll(out.String(), "\n", ""), strings.ReplaceAll(CleanLines(text, "  "), "\n", ""), strings.ReplaceAll(Wrap(text, 20), "\n", "")} {
+		for _, shown := range []string{human.Clean(text), strings.ReplaceAll(out.String(), "\n", ""), strings.ReplaceAll(human.CleanLines(text, "  "), "\n", ""), strings.ReplaceAll(human.Wrap(text, 20), "\n", "")} {
 			for _, r := range shown {
 				if r < ' ' || r >= 0x7f && r < 0xa0 || r >= 0x202a && r <= 0x202e || r >= 0x2066 && r <= 0x2069 {
 					t.Fatalf("%q became %q", text, shown)
@@ -123,7 +126,7 @@ func FuzzClean(f *testing.F) {
 			t.Fatal(err)
 		}
 		var before, after string
-		if err := errors.Join(json.Unmarshal(said, &before), json.Unmarshal(CleanJSON(said), &after)); err != nil || before != after {
+		if err := errors.Join(json.Unmarshal(said, &before), json.Unmarshal(human.CleanJSON(said), &after)); err != nil || before != after {
 			t.Errorf("%q became %q, %v", before, after, err)
 		}
 	})

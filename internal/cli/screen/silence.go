@@ -4,6 +4,9 @@ import (
 	"io"
 	"os"
 	"time"
+
+	"github.com/loopx-project/loopx-migrate/internal/system"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // longestSilence is how long a command may print nothing before the Meter says that it is still running.
@@ -39,7 +42,7 @@ func (m *Meter) showSilenceIfDue(now time.Time) {
 	}
 	if m.mode == ShowLine || m.mode == ShowPlain && now.Sub(s.lastShown) >= pipeInterval {
 		s.lastShown = now
-		m.show("running " + s.command + "  for " + Span(now.Sub(s.since)))
+		m.show("running " + s.command + "  for " + human.Span(now.Sub(s.since)))
 	}
 }
 
@@ -50,7 +53,7 @@ func (s *silence) endAt(now time.Time) {
 
 // Share returns a writer to w that first erases the progress line. It returns w itself unless that is a terminal.
 func (m *Meter) Share(w io.Writer) io.Writer {
-	if file, is := w.(*os.File); is && Terminal(file) {
+	if file, is := w.(*os.File); is && system.Terminal(file) {
 		return sharedTerminal{file, m}
 	}
 	return w

@@ -10,6 +10,8 @@ import (
 	"github.com/olekukonko/tablewriter/pkg/twwidth"
 	"github.com/olekukonko/tablewriter/renderer"
 	"github.com/olekukonko/tablewriter/tw"
+
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // Table is a table with column headings or, if Head is nil, a list of names and values.
@@ -27,12 +29,6 @@ type Table struct {
 	isVerbatim bool
 	margin     string // before each line of a verbatim table
 }
-
-// ReleaseLabel is the label of a note whose text is LoopX's command that releases a lease.
-const ReleaseLabel = "Release"
-
-// RepairLabel is the label of a note whose text is LoopX's command that clears another hold.
-const RepairLabel = "Repair"
 
 // Row is one line of a table. Failing rows are printed first, in their order.
 type Row struct {
@@ -84,15 +80,9 @@ func Script(title, text string) Table {
 	return b
 }
 
-// TimeLayout is the format of a time in tables. It names the zone, because some times are local and others in UTC.
-const TimeLayout = "2006-01-02 15:04:05 MST"
-
-// Width is the number of columns to which terminal output is wrapped.
-const Width = 80
-
 // Render prints a table. If fancy is set, as for a terminal, the table has borders and wrapped cells.
 // Otherwise each row is one plain line, so that the output can be searched line by line.
-func (b Table) Render(out *bytes.Buffer, fancy bool) error { return b.render(out, fancy, Width) }
+func (b Table) Render(out *bytes.Buffer, fancy bool) error { return b.render(out, fancy, human.Width) }
 
 // render lets a table with headings use that many columns. Other tables are prose, which is wrapped at Width.
 func (b Table) render(out *bytes.Buffer, fancy bool, columns int) error {
@@ -106,7 +96,7 @@ func (b Table) render(out *bytes.Buffer, fancy bool, columns int) error {
 		return nil
 	case !fancy, b.Commands:
 	case b.Head == nil:
-		head, rows, _ = wrapCellsToFit(nil, rows, indent, gap, Width)
+		head, rows, _ = wrapCellsToFit(nil, rows, indent, gap, human.Width)
 	default: // drop the borders if the longest words do not fit with them
 		if head, rows, ruled = wrapCellsToFit(b.Head, rows, 1, rule, columns); !ruled {
 			head, rows, fits = wrapCellsToFit(b.Head, b.sortedCleanRows(), -gap, gap, columns)
@@ -156,7 +146,7 @@ func (b Table) sortedCleanRows() [][]string {
 	for _, r := range b.Rows {
 		cells := make([]string, len(r.Cells))
 		for i, cell := range r.Cells {
-			cells[i] = Clean(cell)
+			cells[i] = human.Clean(cell)
 		}
 		if r.Failing {
 			failing = append(failing, cells)
@@ -188,7 +178,7 @@ func wrapCellsToFit(head []string, rows [][]string, whole, each, limit int) ([]s
 		total += w + each
 	}
 	if last := len(least) - 1; head == nil && last >= 0 { // without a right border, a long path in the last column may overflow
-		least[last] = min(least[last], Width/3)
+		least[last] = min(least[last], human.Width/3)
 	}
 	for ; total > limit; total-- {
 		widest := -1
@@ -204,7 +194,7 @@ func wrapCellsToFit(head []string, rows [][]string, whole, each, limit int) ([]s
 	}
 	wrapped := func(cells []string) (narrow []string) {
 		for column, cell := range cells {
-			narrow = append(narrow, Wrap(cell, widths[column]))
+			narrow = append(narrow, human.Wrap(cell, widths[column]))
 		}
 		return narrow
 	}
@@ -229,18 +219,4 @@ func (b Table) renderExpanded(out *bytes.Buffer) error {
 		}
 	}
 	return nil
-}
-
-// Wrap breaks text at spaces. A word that is too long gets a line of its own, so that it can be copied.
-func Wrap(text string, limit int) string {
-	var lines []string
-	for _, word := range splitWords(text) {
-		word, last := Clean(word), len(lines)-1
-		if last >= 0 && twwidth.Width(lines[last])+1+twwidth.Width(word) <= limit {
-			lines[last] += " " + word
-		} else {
-			lines = append(lines, word)
-		}
-	}
-	return strings.Join(lines, "\n")
 }

@@ -3,11 +3,13 @@ package screen
 import (
 	"slices"
 	"strings"
+
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // isWarning reports whether a note says that something is wrong, or is not carried over as it was.
 func isWarning(label string) bool {
-	return slices.Contains([]string{WarningLabel, NotMigratedLabel, LeftOutLabel, NotListedLabel}, label) || slices.Contains(TodoLabels, label)
+	return slices.Contains([]string{human.WarningLabel, human.NotMigratedLabel, human.LeftOutLabel, human.NotListedLabel}, label) || slices.Contains(human.TodoLabels, label)
 }
 
 // AppendWarnings appends the text of each row that is a warning, unless warnings has it already.
@@ -18,7 +20,7 @@ func AppendWarnings(warnings []string, tables ...Table) []string {
 				continue
 			}
 			text := strings.Join(row.Cells[1:], " ")
-			if row.Cells[0] != WarningLabel {
+			if row.Cells[0] != human.WarningLabel {
 				text = row.Cells[0] + ": " + text
 			}
 			if !slices.Contains(warnings, text) {

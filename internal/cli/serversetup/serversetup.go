@@ -10,21 +10,21 @@ import (
 	"strings"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/writable"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/hook"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
-	"github.com/loopx-project/loopx-migrate/internal/stores/storename"
-	"github.com/loopx-project/loopx-migrate/internal/stores/writable"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/store/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/store/storename"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
 
 // The reason codes for what is still missing.
@@ -132,7 +132,7 @@ func FormatToInstall(checks pgstore.Checkup) authority.Format {
 
 // InstallLine returns the pg install command that suits the server.
 func (s *Report) InstallLine() cmdline.Line {
-	return cmdline.Split(answer.InstallArguments(pgstore.InstallOptions{Format: FormatToInstall(s.checks)}))
+	return cmdline.Split(output.InstallArguments(pgstore.InstallOptions{Format: FormatToInstall(s.checks)}))
 }
 
 // HookLogin is the result of a trial connection with the settings that the hook's gateway will use.
@@ -147,8 +147,8 @@ type HookLogin struct {
 
 // TryLoginAndReport connects to a server and prints the result as JSON. It runs in the child process that
 // TryHookLogin starts. With a tenant, it also locates the database.
-func TryLoginAndReport(ctx context.Context, url, tenant string) (*answer.Answer, error) {
-	var report plain.Login
+func TryLoginAndReport(ctx context.Context, url, tenant string) (*output.Answer, error) {
+	var report hook.Login
 	var err error
 	if report.Identity, err = pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: url}); err != nil {
 		report.Fault, report.PasswordRefused = diagnosis.Describe(err), diagnosis.Of(err).IsWrongPassword()
@@ -156,15 +156,15 @@ func TryLoginAndReport(ctx context.Context, url, tenant string) (*answer.Answer,
 		_ = examineDatabase(ctx, url, tenant, &report) // what could not be read stays empty
 	}
 	text, err := json.Marshal(report)
-	return &answer.Answer{Status: answer.Done, Raw: text}, err
+	return &output.Answer{Status: output.Done, Raw: text}, err
 }
 
-func examineDatabase(ctx context.Context, url, tenant string, report *plain.Login) (err error) {
+func examineDatabase(ctx context.Context, url, tenant string, report *hook.Login) (err error) {
 	store, err := pgstore.Open(pgstore.Options{Server: pgstore.Server{DSN: url}, Tenant: tenant, GoalID: "any"})
 	if err != nil {
 		return err
 	}
-	defer side.Closing(store, &err)
+	defer storeops.Closing(store, &err)
 	place, primary, err := store.Locate(ctx)
 	if err != nil {
 		return err
@@ -183,7 +183,7 @@ func (e *Examiner) TryHookLogin(ctx context.Context, recorded string) HookLogin 
 	if err != nil || runtime.GOOS == "windows" {
 		return HookLogin{}
 	}
-	user := plain.User{Home: home}
+	user := hook.User{Home: home}
 	login := HookLogin{URL: user.Server(recorded)}
 	report, err := user.TryLogin(ctx, e.Executable, login.URL)
 	if err != nil {
@@ -206,7 +206,7 @@ func hasRuntimeRole(ctx context.Context, url string) (has bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	defer side.Closing(store, &err)
+	defer storeops.Closing(store, &err)
 	return store.HasRuntimeRole(ctx)
 }
 
@@ -218,7 +218,7 @@ func (l HookLogin) Notes() []cutover.Note {
 	switch prefix, _ := pgurl.PasswordLine(l.URL); {
 	case l.AgentsURLAdvice != "":
 		text := "the hook cannot log in as " + pgurl.RoleOf(l.URL) + ": " + l.AgentsURLAdvice
-		return []cutover.Note{{Label: screen.WarningLabel, Text: text}}
+		return []cutover.Note{{Label: human.WarningLabel, Text: text}}
 	case l.PasswordRefused:
 		return []cutover.Note{{Label: "Password", Text: "the hook reads it only from ~/.pgpass (mode 0600), which needs the line " + prefix +
 			"PASSWORD (with a backslash before each colon or backslash in it)"}}
@@ -245,12 +245,12 @@ func RecordedURL(flow *cutover.Flow) string {
 func IsHookInstalled(ctx context.Context, installation *loopx.Installation) bool {
 	home, err := os.UserHomeDir()
 	p, notFound := installation.Find(ctx)
-	return err == nil && notFound == nil && p.Release != "" && plain.User{Home: home}.Check(p) == nil
+	return err == nil && notFound == nil && p.Release != "" && hook.User{Home: home}.Check(p) == nil
 }
 
 // IsNeeded reports whether a preview failed because no tenant was given or pg install has not been run. A role
 // that lacks a privilege cannot grant it to itself, and so does not count.
-func IsNeeded(r *hold.Refusal) bool {
+func IsNeeded(r *failure.Refusal) bool {
 	if r == nil {
 		return false
 	}

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
 )
 
 // ListTenants returns the tenants that have writable Goals, the one with the most first. Only the owner of the tables

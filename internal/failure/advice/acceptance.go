@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 // ForAcceptance combines the advice for the holds that a step accepts. A hold of those that were raised may have a cure

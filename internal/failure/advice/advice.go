@@ -7,9 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/diagnosis"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/store/diagnosis"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 // AfterPreviousStep is the prerequisite of a step that follows the one before it, and is no alternative to that.
@@ -28,10 +29,10 @@ type Advice struct {
 }
 
 // For returns the advice for a refusal. Its own remedy comes first, then that of its diagnosis, and then its code's.
-func For(r *hold.Refusal) Advice {
+func For(r *failure.Refusal) Advice {
 	entry := reason.Of(r.Reason)
 	a := Advice{Advice: entry.Advice, General: toClause(entry.Remedy)}
-	if entry.ExplainOnly || r.Kind == hold.KindUsage { // the sentence of a usage error says what to correct
+	if entry.ExplainOnly || r.Kind == failure.KindUsage { // the sentence of a usage error says what to correct
 		a.General = ""
 	}
 	if len(r.Holds) > 0 {
@@ -40,11 +41,11 @@ func For(r *hold.Refusal) Advice {
 		return a
 	}
 	diagnosed := diagnoseRemedy(r.Err)
-	if r.Kind == hold.KindInterrupted || r.Reason == "timeout" || a.Step == reason.Abort { // the store's error is only a symptom
+	if r.Kind == failure.KindInterrupted || r.Reason == "timeout" || a.Step == reason.Abort { // the store's error is only a symptom
 		diagnosed = ""
 	}
 	a.Need = cmp.Or(r.Remedy, diagnosed, a.Need)
-	isExternal := diagnosed != "" || diagnosis.IsDamaged(r.Err) || slices.Contains([]hold.Kind{hold.KindConflict, hold.KindUnreachable, hold.KindInterrupted}, r.Kind)
+	isExternal := diagnosed != "" || diagnosis.IsDamaged(r.Err) || slices.Contains([]failure.Kind{failure.KindConflict, failure.KindUnreachable, failure.KindInterrupted}, r.Kind)
 	a.MayPass = a.Step == reason.Retry || a.Step == reason.ByState && isExternal
 	return a
 }

@@ -7,18 +7,19 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 func TestOwnRemedyWinsOverTheCatalogue(t *testing.T) {
-	refusal := hold.Refuse(hold.KindRefused, "file_missing", "it is gone")
+	refusal := failure.Refuse(failure.KindRefused, "file_missing", "it is gone")
 	assert.Equal(t, "check the path", For(refusal).Remedy())
 	assert.Equal(t, "mount it", For(refusal.WithRemedy("mount it")).Remedy())
 }
 
 func TestExplainOnlyRemedyIsNeverInherited(t *testing.T) {
-	assert.Empty(t, For(hold.Refuse(hold.KindRefused, "wrong_phase", "it is frozen")).Remedy())
+	assert.Empty(t, For(failure.Refuse(failure.KindRefused, "wrong_phase", "it is frozen")).Remedy())
 }
 
 func TestEveryAcceptableHoldHasACondition(t *testing.T) {

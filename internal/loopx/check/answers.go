@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
+	"github.com/loopx-project/loopx-migrate/internal/format/jsondiff"
 )
 
 // answer is what LoopX printed, decoded.

@@ -4,33 +4,33 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 )
 
 // MayBeHealedByMove reports whether LoopX may call Markdown files unhealthy only for what a move leaves behind: a
 // repeated section, a malformed status or exclusion, or exclusions under a heading that LoopX lists but its health
 // check does not know.
-func MayBeHealedByMove(goal *legacy.Goal) bool {
+func MayBeHealedByMove(goal *markdown.Goal) bool {
 	if slices.ContainsFunc(goal.Findings, failsHealthCheck) {
 		return true
 	}
-	return slices.ContainsFunc(goal.Listing.Rows, func(row *legacy.Row) bool {
+	return slices.ContainsFunc(goal.Listing.Rows, func(row *markdown.Row) bool {
 		heading := strings.ToLower(row.Section)
 		return row.Fields["excluded_agents"] != nil && !strings.Contains(heading, "agent todo") && heading != "completed work archive"
 	})
 }
 
 // HasRepeatedSection reports whether the state file repeats a section. LoopX's status then fails also in a store.
-func HasRepeatedSection(goal *legacy.Goal) bool {
-	isRepeated := func(f legacy.Finding) bool { return f.Code == legacy.CodeSectionRepeated }
+func HasRepeatedSection(goal *markdown.Goal) bool {
+	isRepeated := func(f markdown.Finding) bool { return f.Code == markdown.CodeSectionRepeated }
 	return slices.ContainsFunc(goal.Findings, isRepeated)
 }
 
-func failsHealthCheck(f legacy.Finding) bool {
+func failsHealthCheck(f markdown.Finding) bool {
 	switch f.Code {
-	case legacy.CodeSectionRepeated:
+	case markdown.CodeSectionRepeated:
 		return true
-	case legacy.CodeValueInvalid, legacy.CodeValueDropped, legacy.CodeKeyUnknown:
+	case markdown.CodeValueInvalid, markdown.CodeValueDropped, markdown.CodeKeyUnknown:
 		return slices.Contains([]string{"status", "excluded_agents", "excluded_agent"}, f.Key)
 	}
 	return false

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 )
 
 func TestWhichSectionsAreUnsound(t *testing.T) {
@@ -19,7 +19,7 @@ func TestWhichSectionsAreUnsound(t *testing.T) {
 		"## Agent Todo\n\n## Completed Work" + row:         true,
 		"## Agent Todo\n\n## Agent Todo\n":                 true,
 	} {
-		goal := legacy.Inspect(legacy.Files{Goal: "shop", State: []byte(state)}, time.Time{})
+		goal := markdown.Inspect(markdown.Files{Goal: "shop", State: []byte(state)}, time.Time{})
 		if got := MayBeHealedByMove(goal); got != want {
 			t.Errorf("got %t for\n%s", got, state)
 		}
@@ -65,7 +65,7 @@ func TestOnlyMetadataThatLoopXChecksMayBeHealed(t *testing.T) {
 		"status=open": false, "task_class=chore": false, "colour=red": false,
 	} {
 		state := "## Agent Todo\n\n- [ ] Bake\n  <!-- loopx:todo todo_id=todo_bake " + token + " -->\n"
-		goal := legacy.Inspect(legacy.Files{Goal: "shop", State: []byte(state)}, time.Time{})
+		goal := markdown.Inspect(markdown.Files{Goal: "shop", State: []byte(state)}, time.Time{})
 		assert.Equal(t, want, MayBeHealedByMove(goal), token)
 	}
 }

@@ -7,21 +7,21 @@ import (
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/notchecked"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
-	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // Checker checks one installed LoopX against one Goal.
 type Checker struct {
 	loopx.Program
 	Installation *loopx.Installation
-	Goal         *side.Goal
+	Goal         *storeops.Goal
 	// Head is the current state of a live database, if the caller has just read it. Current then does not read it again.
 	Head authority.Canonical
 
@@ -94,8 +94,8 @@ func (c Checker) Current(ctx context.Context, live manifest.Binding, o fence.Obs
 	}
 	projection, err := c.Head, error(nil)
 	if projection == nil || live.Kind == authority.KindFile { // a journal's format must be read too
-		projection, err = readLiveStore(ctx, c.Goal, live, func(store side.History, ctx context.Context) (projection authority.Canonical, err error) {
-			if journal, is := store.(capability.Peeker); is {
+		projection, err = readLiveStore(ctx, c.Goal, live, func(store authority.History, ctx context.Context) (projection authority.Canonical, err error) {
+			if journal, is := store.(driver.Peeker); is {
 				l.Format, projection, err = journal.Peek(ctx)
 				return projection, err
 			}
@@ -138,7 +138,7 @@ func (c Checker) Hook() *loopx.Problem {
 }
 
 // readLiveStore calls ask on a store that agents may be writing to.
-func readLiveStore[T any](ctx context.Context, g *side.Goal, live manifest.Binding, ask func(side.History, context.Context) (T, error)) (T, error) {
-	return side.ReadWithFallback(ctx, side.QuickReadRef(g, live),
-		func(ref side.Ref) (T, error) { return side.Query(ctx, g.Stores, ref, ask) })
+func readLiveStore[T any](ctx context.Context, g *storeops.Goal, live manifest.Binding, ask func(authority.History, context.Context) (T, error)) (T, error) {
+	return storeops.ReadWithFallback(ctx, storeops.QuickReadRef(g, live),
+		func(ref driver.Ref) (T, error) { return storeops.Query(ctx, g.Stores, ref, ask) })
 }

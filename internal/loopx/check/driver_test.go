@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 func writeTestFile(t *testing.T, path, text string) string {
@@ -104,7 +104,7 @@ func TestClockInWholeSecondsIsNoDifference(t *testing.T) {
 func TestReleaseThatExecRefusesHoldsPostgreSQL(t *testing.T) {
 	prefix := t.TempDir()
 	writeTestFile(t, filepath.Join(prefix, "lib/python3.11/site-packages/loopx/__init__.py"), "")
-	c := Checker{Program: loopx.Program{Path: writeTestFile(t, filepath.Join(prefix, "bin/loopx"), ""), Release: "2.4.1"}, Goal: &side.Goal{}}
+	c := Checker{Program: loopx.Program{Path: writeTestFile(t, filepath.Join(prefix, "bin/loopx"), ""), Release: "2.4.1"}, Goal: &storeops.Goal{}}
 	if p, err := c.Planned(t.Context(), loopx.Layout{Kind: authority.KindPostgreSQL}, nil); err != nil || p == nil || p.Code != "loopx_hook_mismatch" {
 		t.Errorf("PostgreSQL: %+v, %v", p, err)
 	}

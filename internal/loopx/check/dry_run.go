@@ -10,11 +10,11 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/hook"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // gatewayVariable is set under exec, where LoopX reaches PostgreSQL.
@@ -27,7 +27,7 @@ func (c Checker) DryRun(ctx context.Context, live manifest.Binding) *loopx.Repor
 	if !c.canDryRun() {
 		return nil
 	}
-	c.Goal.ReportProgress(side.Progress{Act: "loopx", Arm: string(c.Release)})
+	c.Goal.ReportProgress(progress.Report{Act: "loopx", Arm: string(c.Release)})
 	c = c.forStore(ctx, live)
 	run, asUser := c.runAsUser, c.usesAgentsRuntime(ctx, kind)
 	if !asUser || loopx.Owner(c.Goal.Place.Root()) != nil {
@@ -83,7 +83,7 @@ func (c Checker) usesAgentsRuntime(ctx context.Context, kind authority.Kind) boo
 		if c.Installation.DryRuns != loopx.DryRunEachGoal {
 			return false // after a move, an enclosing exec may not know that server yet
 		}
-		if reach := plain.FindReach(ctx, c.Installation); owner != nil || !reach.UnderExec && !reach.ByHook() {
+		if reach := hook.FindReach(ctx, c.Installation); owner != nil || !reach.UnderExec && !reach.ByHook() {
 			return false
 		}
 	}
@@ -100,7 +100,7 @@ func (c Checker) runAsUser(ctx context.Context, g loopx.Goal, args ...string) (l
 
 // forkAsUser returns a runner like runAsUser that shares a session's imports, unless agents load a hook.
 func (c Checker) forkAsUser(ctx context.Context, s *loopx.Session) runner {
-	if !plain.FindReach(ctx, c.Installation).LacksHook() {
+	if !hook.FindReach(ctx, c.Installation).LacksHook() {
 		return c.runAsUser
 	}
 	return func(ctx context.Context, g loopx.Goal, args ...string) (loopx.Reply, error) {

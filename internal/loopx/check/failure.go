@@ -8,10 +8,9 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // refusalError is a refusal by LoopX, as opposed to a crash or a timeout.
@@ -69,7 +68,7 @@ func (c Checker) failureReport(ctx context.Context, kind authority.Kind, err err
 	case kind == authority.KindLegacy && fault == "" && c.isCausedByMarkdown(ctx, err):
 		why := fmt.Sprintf("the Markdown files have a defect, which inspect names, and %s cannot list them (%s)", c.Name(), cause)
 		report := c.NotChecked(why)
-		report.Reason, report.Doubt = legacy.CodeStateUnreadable, why
+		report.Reason, report.Doubt = markdown.CodeStateUnreadable, why
 		return report
 	case !dry:
 		return failed("the check with "+c.Name()+" failed: "+cause, remedy)
@@ -84,6 +83,6 @@ func (c Checker) isCausedByMarkdown(ctx context.Context, err error) bool {
 	if _, refused := errors.AsType[refusalError](err); !refused {
 		return false
 	}
-	_, err = readLiveStore(ctx, c.Goal, manifest.Binding{Kind: authority.KindLegacy}, side.History.Load)
+	_, err = readLiveStore(ctx, c.Goal, manifest.Binding{Kind: authority.KindLegacy}, authority.History.Load)
 	return err != nil
 }

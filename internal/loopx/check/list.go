@@ -9,8 +9,8 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // maxListings limits the attempts to list Markdown files that keep changing.
@@ -22,7 +22,7 @@ func (c Checker) List(ctx context.Context, live manifest.Binding) *loopx.Report 
 	if c.Goal.Registration.Path == "" {
 		return c.NotChecked("LoopX finds a Goal through its registry; give --registry")
 	}
-	c.Goal.ReportProgress(side.Progress{Act: "loopx", Arm: string(c.Release)})
+	c.Goal.ReportProgress(progress.Report{Act: "loopx", Arm: string(c.Release)})
 	report, err := c.forStore(ctx, live).listInSharedProcess(ctx, live)
 	if err != nil {
 		report = c.failureReport(ctx, live.Kind, err)
@@ -141,7 +141,7 @@ var errNoHead = errors.New("its answer was not compared: the Markdown files cann
 
 // fetchListingAndHead returns LoopX's answer and the head that it has to agree with.
 func (c Checker) fetchListingAndHead(ctx context.Context, run runner, live manifest.Binding) (loopx.Reply, authority.Head, error) {
-	at, unread := readLiveStore(ctx, c.Goal, live, side.History.Load)
+	at, unread := readLiveStore(ctx, c.Goal, live, authority.History.Load)
 	if unread != nil && live.Kind != authority.KindLegacy {
 		return loopx.Reply{}, at, unread
 	}
@@ -156,14 +156,14 @@ func (c Checker) fetchListingAndHead(ctx context.Context, run runner, live manif
 		return reply, at, errNoHead
 	}
 	if live.Kind == authority.KindLegacy {
-		after, err := readLiveStore(ctx, c.Goal, live, side.History.Load)
+		after, err := readLiveStore(ctx, c.Goal, live, authority.History.Load)
 		if err != nil || !bytes.Equal(after.Projection, at.Projection) {
 			err = errChanged
 		}
 		return reply, at, err
 	}
 	if cursor, err := authority.ParseCursor(reply.Read.Cursor); err == nil && cursor > at.Cursor { // agents committed meanwhile
-		page, err := readLiveStore(ctx, c.Goal, live, func(store side.History, ctx context.Context) (authority.Page, error) {
+		page, err := readLiveStore(ctx, c.Goal, live, func(store authority.History, ctx context.Context) (authority.Page, error) {
 			return store.Scan(ctx, cursor-1, 1)
 		})
 		if err != nil {

@@ -8,15 +8,15 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
-	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 )
 
 // lister is a session in which LoopX lists Goals, with its background process and, for PostgreSQL, its gateway.
 type lister struct {
 	session        *loopx.Session
 	unusableReason string   // empty if the lister is usable
-	stores         sync.Map // side.Drivers by Goal id
+	stores         sync.Map // driver.Drivers by Goal id
 
 	stopGateway func() error
 	stopStart   func()
@@ -81,25 +81,25 @@ func (l *lister) close() (err error) {
 // storesByGoal lets a gateway read each Goal through that Goal's own connections. A check commits nothing, so
 // it asks for no write access, which would rule out the hook's login that status may have used.
 type storesByGoal struct {
-	side.Drivers
+	driver.Drivers
 	own *sync.Map
 }
 
-func (s storesByGoal) storesFor(ref side.Ref) side.Drivers {
+func (s storesByGoal) storesFor(ref driver.Ref) driver.Drivers {
 	if own, is := s.own.Load(ref.Goal); is {
-		return own.(side.Drivers)
+		return own.(driver.Drivers)
 	}
 	return s.Drivers
 }
 
-// Open implements side.Drivers.
-func (s storesByGoal) Open(ctx context.Context, ref side.Ref) (side.History, error) {
-	ref.Access = side.AccessLive
+// Open implements driver.Drivers.
+func (s storesByGoal) Open(ctx context.Context, ref driver.Ref) (authority.History, error) {
+	ref.Access = driver.AccessLive
 	return s.storesFor(ref).Open(ctx, ref)
 }
 
-// Glance implements side.Drivers.
-func (s storesByGoal) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
-	ref.Access = side.AccessLive
+// Glance implements driver.Drivers.
+func (s storesByGoal) Glance(ctx context.Context, ref driver.Ref) (authority.Glance, error) {
+	ref.Access = driver.AccessLive
 	return s.storesFor(ref).Glance(ctx, ref)
 }

@@ -4,10 +4,10 @@ import (
 	"context"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/stores/capability"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // forStore returns a checker that allows for the size of the live Goal.
@@ -23,7 +23,7 @@ func (c Checker) forStore(ctx context.Context, live manifest.Binding) Checker {
 
 // measureJournal verifies no commit. It returns zero for an unreadable journal, which the check then reports.
 func (c Checker) measureJournal(ctx context.Context, live manifest.Binding) loopx.HistorySize {
-	seen, err := c.Goal.Stores.Glance(ctx, side.QuickReadRef(c.Goal, live))
+	seen, err := c.Goal.Stores.Glance(ctx, storeops.QuickReadRef(c.Goal, live))
 	if err != nil {
 		return 0
 	}
@@ -31,8 +31,8 @@ func (c Checker) measureJournal(ctx context.Context, live manifest.Binding) loop
 	return loopx.SizeOfHistory(uint64(seen.End.Cursor), len(head))
 }
 
-func peekAtHead(store side.History, ctx context.Context) (head authority.Canonical, err error) {
-	if journal, is := store.(capability.Peeker); is {
+func peekAtHead(store authority.History, ctx context.Context) (head authority.Canonical, err error) {
+	if journal, is := store.(driver.Peeker); is {
 		_, head, err = journal.Peek(ctx)
 	}
 	return head, err

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 )
 
@@ -115,7 +115,7 @@ type Pair struct {
 	WithoutRole []string
 	// BoundTodo is the Todo to which the Markdown files bind Next Action, or "".
 	BoundTodo string
-	// Reclassified has the ids of [legacy.Goal.Reclassifications] for a source in Markdown.
+	// Reclassified has the ids of [markdown.Goal.Reclassifications] for a source in Markdown.
 	Reclassified []string
 }
 

@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/format/versioned"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/records/versioned"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 func TestTheRecordOfANewerReleaseIsNotReplaced(t *testing.T) {
@@ -17,7 +17,7 @@ func TestTheRecordOfANewerReleaseIsNotReplaced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := Checker{Goal: &side.Goal{Place: place, Folder: manifest.Open(place)}, Installation: &loopx.Installation{Program: loopx.None}}
+	c := Checker{Goal: &storeops.Goal{Place: place, Folder: manifest.Open(place)}, Installation: &loopx.Installation{Program: loopx.None}}
 	const newer = `{"schema_version":"loopx_migrate_loopx_check_v2"}`
 	if err := errors.Join(os.MkdirAll(c.Goal.Folder.Dir(), 0o700), os.WriteFile(c.recordPath(), []byte(newer), 0o600)); err != nil {
 		t.Fatal(err)

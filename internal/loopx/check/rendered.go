@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 )
 
 // The exceptions that apply only to FromRendered.
@@ -23,7 +23,7 @@ const (
 // needsStore reports whether a member of a listed Todo is a stored field that LoopX does not get from a row.
 // LoopX 1.2 and 1.3 do not read last_actor_agent_id from one.
 func needsStore(name string) bool {
-	return name == "last_actor_agent_id" || slices.Contains(recordFields, name) && legacy.LosesField(name)
+	return name == "last_actor_agent_id" || slices.Contains(recordFields, name) && markdown.LosesField(name)
 }
 
 // reasonRenderedFieldMayDiffer is the reason why a field may differ between a rendered Todo and the stored one, or "".

@@ -8,11 +8,10 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // The rules for updates and modes are those of todo_update_admission.ts and handoff_policy_migration.ts in LoopX 2.1.1.
@@ -30,9 +29,9 @@ func (c Checker) adviseOnTodo(ctx context.Context, live manifest.Binding, fault 
 		return ""
 	}
 	if c.Installation.InFleet { // a lease's key must not leave its host
-		return "run " + screen.PortableGoalCommand(c.Goal.Place.GoalID(), "status") + " on the Goal's host, which prints the repair"
+		return "run " + cmdline.PortableGoalCommand(c.Goal.Place.GoalID(), "status") + " on the Goal's host, which prints the repair"
 	}
-	head, err := readLiveStore(ctx, c.Goal, live, side.History.Load)
+	head, err := readLiveStore(ctx, c.Goal, live, authority.History.Load)
 	if err != nil {
 		return ""
 	}
@@ -42,11 +41,11 @@ func (c Checker) adviseOnTodo(ctx context.Context, live manifest.Binding, fault 
 // FindTodoLines returns the line of the state file in which each Todo begins, by id. It is empty if the file cannot
 // be read.
 func (c Checker) FindTodoLines() map[string]string {
-	state, err := legacy.ReadState(c.Goal.Registration.StateFile)
+	state, err := markdown.ReadState(c.Goal.Registration.StateFile)
 	if err != nil {
 		return nil
 	}
-	listing, err := legacy.Parse(state).Read(legacy.Later)
+	listing, err := markdown.Parse(state).Read(markdown.Later)
 	if err != nil {
 		return nil
 	}
@@ -63,9 +62,9 @@ func (c Checker) FindTodoLines() map[string]string {
 func (c Checker) adviseOnLostEntry() string {
 	id := c.Goal.Place.GoalID()
 	file := "goal-" + id + ".tar.gz"
-	export := screen.Shell([]string{"loopx-migrate", "export", "--to", "backup:" + file,
+	export := cmdline.Shell([]string{"loopx-migrate", "export", "--to", "backup:" + file,
 		"--goal-id", id, "--registry", c.Goal.Registration.Path, "--confirm"})
-	restore := screen.Shell([]string{"loopx-migrate", "restore", file, "--goal-id", id, "--confirm"})
+	restore := cmdline.Shell([]string{"loopx-migrate", "restore", file, "--goal-id", id, "--confirm"})
 	return "restore a backup in the project's folder. Without one, take the entry from the machine's registry: in that folder, run `" + export + "`, `" + restore + "`"
 }
 
@@ -118,7 +117,7 @@ func (a repairAdvisor) spell(command string, flags ...string) string {
 
 func (a repairAdvisor) spellBare(command string, flags ...string) string {
 	words := slices.Concat([]string{"loopx"}, a.location, strings.Fields(command), []string{"--goal-id=" + a.goal})
-	return screen.Shell(append(words, flags...))
+	return cmdline.Shell(append(words, flags...))
 }
 
 func (a repairAdvisor) repairTodo(id string, fault noTurnError, cursor authority.Cursor) string {

@@ -3,14 +3,14 @@ package check
 import (
 	"slices"
 
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 )
 
 // FindArchivedWithoutRole returns the archived Todos whose row names no role. LoopX does not find them by their id
 // until a migration has inferred one.
-func FindArchivedWithoutRole(goal *legacy.Goal) (ids []string) {
+func FindArchivedWithoutRole(goal *markdown.Goal) (ids []string) {
 	for _, row := range goal.Listing.Rows {
-		if row.Archived && row.Role == legacy.RoleUnknown {
+		if row.Archived && row.Role == markdown.RoleUnknown {
 			ids = append(ids, row.TodoID)
 		}
 	}

@@ -6,14 +6,14 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 )
 
 func TestOnlyAnArchivedRowWithoutARoleMayBeMissingInMarkdown(t *testing.T) {
 	const state = "## Agent Todo\n\n## Completed Work Archive\n\n" +
 		"- [x] Old\n  <!-- loopx:todo todo_id=todo_old status=done task_class=advancement_task -->\n" +
 		"- [x] New\n  <!-- loopx:todo todo_id=todo_new status=done role=agent -->\n"
-	withoutRole := FindArchivedWithoutRole(legacy.Inspect(legacy.Files{Goal: "shop", State: []byte(state)}, time.Now()))
+	withoutRole := FindArchivedWithoutRole(markdown.Inspect(markdown.Files{Goal: "shop", State: []byte(state)}, time.Now()))
 	compare := func(id string, across Across) Comparison {
 		answers := []answer{
 			mustDecodeAnswer(t, `{"not_found":true,"todo":null}`),

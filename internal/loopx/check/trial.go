@@ -11,9 +11,11 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // Tries reports whether a move to that kind of store is first tried on a copy.
@@ -42,14 +44,14 @@ type Trial struct {
 // cost does not grow with the history. A head that is imported from Markdown is not compared with a Control: LoopX
 // has never written to it, so no refusal can be attributed to the Goal's rules.
 func (c Checker) Try(ctx context.Context, l loopx.Layout, projection authority.Canonical, imported bool) (t Trial, err error) {
-	c.Goal.ReportProgress(side.Progress{Act: "loopx", Arm: string(c.Release)})
+	c.Goal.ReportProgress(progress.Report{Act: "loopx", Arm: string(c.Release)})
 	c.Installation = c.Installation.ForGoal(c.Goal.Registration.StateFile, 0)
 	l = plannedLayout(l, projection)
 	s, err := c.Installation.Isolated(ctx)
 	if err != nil {
 		return c.trialFromError(ctx, l, err)
 	}
-	defer side.Closing(s, &err)
+	defer storeops.Closing(s, &err)
 	work, err := c.runCommandsOnCopy(ctx, s, l, projection)
 	if err != nil {
 		return c.trialFromError(ctx, l, err)
@@ -163,8 +165,8 @@ func writeFile(path string, text []byte) error {
 
 // copyHead makes the copy's store, with the head as its only commit.
 func (c Checker) copyHead(ctx context.Context, place authority.Place, l loopx.Layout, projection authority.Canonical) (at authority.Head, err error) {
-	ref := (&side.Goal{Place: place}).Ref(l.Kind, side.AccessWrite)
-	ref.Identity, ref.Format = side.MintIdentity(l.Kind, place.GoalID(), Agent), l.Format
+	ref := (&storeops.Goal{Place: place}).Ref(l.Kind, driver.AccessWrite)
+	ref.Identity, ref.Format = storeops.MintIdentity(l.Kind, place.GoalID(), Agent), l.Format
 	if err := os.MkdirAll(filepath.Dir(ref.Path), 0o700); err != nil {
 		return at, err
 	}
@@ -172,7 +174,7 @@ func (c Checker) copyHead(ctx context.Context, place authority.Place, l loopx.La
 	if err != nil {
 		return at, err
 	}
-	defer side.Closing(store, &err)
+	defer storeops.Closing(store, &err)
 	applied, err := store.Commit(ctx, authority.CommitRequest{OperationID: Agent, Events: []byte("[]"), Projection: projection, Receipts: []byte("[]")})
 	if err == nil && l.Selected {
 		err = fence.Select(place, fence.Selection{Provider: l.Kind, GoalID: place.GoalID(), StoreIdentity: ref.Identity})

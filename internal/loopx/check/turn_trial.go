@@ -10,11 +10,11 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // TurnForecast says why agents would get no turn once a Goal has left its Markdown files. It is zero if LoopX finds
@@ -48,7 +48,7 @@ func (c Checker) ForecastTurn(ctx context.Context, l loopx.Layout, projection au
 	if known, is := p.forecasts.Load(key); is {
 		return known.(TurnForecast), nil
 	}
-	c.Goal.ReportProgress(side.Progress{Act: "loopx", Arm: string(c.Release)})
+	c.Goal.ReportProgress(progress.Report{Act: "loopx", Arm: string(c.Release)})
 	if !c.Installation.InFleet { // there, a shorter wait is not worth another process
 		c.Prepare(ctx, l.Kind)
 	}
@@ -117,7 +117,7 @@ func (c Checker) withCopy(ctx context.Context, s *loopx.Session, l loopx.Layout,
 // givesRepairTurn reports whether LoopX has an agent repair an unhealthy Todo, as it does for some faults. Only
 // quota should-run tells, and since that writes to LoopX's logs, it is run on a copy.
 func (c Checker) givesRepairTurn(ctx context.Context, live manifest.Binding) (gives bool) {
-	at, err := readLiveStore(ctx, c.Goal, live, side.History.Load)
+	at, err := readLiveStore(ctx, c.Goal, live, authority.History.Load)
 	if err != nil {
 		return false
 	}

@@ -4,16 +4,16 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 )
 
 // FindOrphanedWaiters returns the completed Todos whose resume condition names an archived row that a migration leaves
 // behind, under a hold of its own.
-func FindOrphanedWaiters(goal *legacy.Goal) (ids []string) {
+func FindOrphanedWaiters(goal *markdown.Goal) (ids []string) {
 	isLeftBehind := map[string]bool{}
 	for _, f := range goal.Findings {
 		switch f.Code {
-		case legacy.CodeArchivedRole, legacy.CodeArchivedDecision, legacy.CodeTodoIDTwice:
+		case markdown.CodeArchivedRole, markdown.CodeArchivedDecision, markdown.CodeTodoIDTwice:
 			isLeftBehind[f.TodoID] = true
 		}
 	}

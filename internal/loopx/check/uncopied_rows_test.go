@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 )
 
 func TestOnlyCompletedTodosThatAwaitAnUncopiedRowAreOrphaned(t *testing.T) {
@@ -24,7 +24,7 @@ func TestOnlyCompletedTodosThatAwaitAnUncopiedRowAreOrphaned(t *testing.T) {
 - [x] Waited for a row that is copied
   <!-- loopx:todo todo_id=todo_sound status=done role=agent resume_when=todo_done:todo_orphan -->
 `
-	goal := legacy.Inspect(legacy.Files{Goal: "g", State: []byte(state)}, time.Now())
+	goal := markdown.Inspect(markdown.Files{Goal: "g", State: []byte(state)}, time.Now())
 	assert.Equal(t, []string{"todo_orphan"}, FindOrphanedWaiters(goal))
 }
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // The rules are those of todo_update_admission.ts and completion_validation_revision.ts in LoopX 2.1.1 and 1.4.2.
@@ -107,7 +107,7 @@ func (c Checker) AdviseOnValues(
 	now time.Time,
 ) map[string]ValueAdvice {
 	a := c.newRepairAdvisor(head.Projection)
-	a.location = screen.Location(ctx)
+	a.location = cmdline.Location(ctx)
 	leases := map[string]canonical.Map{}
 	for _, lease := range a.leases {
 		leases[lease.Text("todo_id")] = lease

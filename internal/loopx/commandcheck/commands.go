@@ -8,10 +8,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
-	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
 // The lengths of leases differ from each other and from LoopX's defaults, so that an ignored one shows. Those are
@@ -44,13 +44,13 @@ func (r *runner) wording(text string) fields {
 	if !r.Release.DerivesPriority() {
 		return fields{"text": text, "priority": anyValue{}, "title": anyValue{}}
 	}
-	priority, title := legacy.Priority(legacy.Later, text)
+	priority, title := markdown.Priority(markdown.Later, text)
 	return fields{"text": text, "priority": priority, "title": title}
 }
 
 // successorWording is wording for a successor, of which sound releases store only the text.
 func successorWording(text string) fields {
-	priority, title := legacy.Priority(legacy.Later, text)
+	priority, title := markdown.Priority(markdown.Later, text)
 	return fields{"text": text, "priority": optional{priority}, "title": optional{title}}
 }
 

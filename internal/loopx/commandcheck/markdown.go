@@ -5,16 +5,16 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 )
 
 // unevenlyReadCodes are the findings with which LoopX's writer of Markdown files sees other Todos than its reader.
-var unevenlyReadCodes = []string{legacy.CodeSectionRepeated, legacy.CodeOpenFence, legacy.CodeEventLog}
+var unevenlyReadCodes = []string{markdown.CodeSectionRepeated, markdown.CodeOpenFence, markdown.CodeEventLog}
 
 // FindMarkdownObstacle returns the code of a finding that keeps an archive of these files from being judged, or "".
-func FindMarkdownObstacle(goal *legacy.Goal) string {
+func FindMarkdownObstacle(goal *markdown.Goal) string {
 	for _, finding := range goal.Findings {
 		if slices.Contains(unevenlyReadCodes, finding.Code) {
 			return finding.Code
@@ -25,7 +25,7 @@ func FindMarkdownObstacle(goal *legacy.Goal) string {
 
 // TouchRowsWithoutID changes the Todos whose id LoopX derives from their place, so that writing the head gives their
 // rows that id. It would otherwise change when an earlier row is archived.
-func TouchRowsWithoutID(goal *legacy.Goal, projection authority.Canonical, now time.Time) authority.Canonical {
+func TouchRowsWithoutID(goal *markdown.Goal, projection authority.Canonical, now time.Time) authority.Canonical {
 	h := head.Of(projection)
 	for _, row := range goal.Listing.Rows {
 		if row.Derived && !row.Archived {
@@ -44,7 +44,7 @@ type MarkdownReader struct {
 }
 
 // Read returns the Todos and leases of the files.
-func (m *MarkdownReader) Read(goal *legacy.Goal) head.Head {
+func (m *MarkdownReader) Read(goal *markdown.Goal) head.Head {
 	isFirst := m.active == nil
 	if isFirst {
 		m.active = map[string]bool{}

@@ -7,13 +7,14 @@ import (
 	"strconv"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // The further agents of probes.
@@ -27,7 +28,7 @@ const (
 // the Goal's restrictions can be the cause of a refusal.
 type ProbeCopy struct {
 	Dir     string
-	Stores  side.Drivers
+	Stores  driver.Drivers
 	Session *loopx.Session
 	Release loopx.Release
 	// Kind is SQLite or the journal.
@@ -39,8 +40,8 @@ type ProbeCopy struct {
 // Prober sends LoopX requests that must not commit, or only once.
 type Prober struct {
 	runner
-	stores    side.Drivers
-	store     side.Ref
+	stores    driver.Drivers
+	store     driver.Ref
 	stateFile string
 	// empty is the head to which each request's samples are added.
 	empty authority.Canonical
@@ -60,7 +61,7 @@ func NewProber(ctx context.Context, c ProbeCopy) (*Prober, error) {
 		return nil, err
 	}
 	p := &Prober{stores: c.Stores, empty: emptyHeadLike(c.Head)}
-	p.store = (&side.Goal{Place: place}).Ref(c.Kind, side.AccessWrite)
+	p.store = (&storeops.Goal{Place: place}).Ref(c.Kind, driver.AccessWrite)
 	p.Driver = check.Driver{Session: c.Session, Goal: goal, Dir: c.Dir}
 	p.stateFile = loopx.Copy{Project: project, Place: place}.StateFile()
 	p.Release = c.Release
@@ -112,7 +113,7 @@ func createProject(dir string, place authority.Place) (loopx.Goal, error) {
 
 func (p *Prober) createStore(ctx context.Context) (err error) {
 	place, ref := p.Goal.Place, p.store
-	ref.Identity = side.MintIdentity(ref.Kind, place.GoalID(), check.Agent)
+	ref.Identity = storeops.MintIdentity(ref.Kind, place.GoalID(), check.Agent)
 	if ref.Kind == authority.KindFile {
 		ref.Format = p.Release.Journal()
 	}
@@ -123,7 +124,7 @@ func (p *Prober) createStore(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	defer side.Closing(store, &err)
+	defer storeops.Closing(store, &err)
 	if _, err := store.Commit(ctx, p.newCommit(p.empty)); err != nil {
 		return err
 	}
@@ -149,7 +150,7 @@ func (p *Prober) replaceHead(ctx context.Context, h head.Head) (err error) {
 	if err != nil {
 		return err
 	}
-	defer side.Closing(store, &err)
+	defer storeops.Closing(store, &err)
 	before, err := store.Load(ctx)
 	if err != nil {
 		return err
@@ -163,7 +164,7 @@ func (p *Prober) replaceHead(ctx context.Context, h head.Head) (err error) {
 
 func (p *Prober) loadHead(ctx context.Context) (head.Head, error) {
 	ref := p.store
-	ref.Access = side.AccessReadOnly
-	now, err := side.Query(ctx, p.stores, ref, side.History.Load)
+	ref.Access = driver.AccessReadOnly
+	now, err := storeops.Query(ctx, p.stores, ref, authority.History.Load)
 	return head.Of(now.Projection), err
 }

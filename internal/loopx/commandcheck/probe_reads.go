@@ -5,10 +5,10 @@ import (
 	"errors"
 	"strconv"
 
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/format/notchecked"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/system"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 )
 
 // inspectLeases compares LoopX's description of a live and of an expired lease with the head. A reader that is wrong

@@ -3,9 +3,9 @@ package commandcheck
 import (
 	"slices"
 
+	"github.com/loopx-project/loopx-migrate/internal/format/notchecked"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 )
 
 // probedCommand is a command with its wrong and repeated forms. The further forms follow the refusals in the source of

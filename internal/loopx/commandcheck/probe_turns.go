@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/loopx-project/loopx-migrate/internal/format/jsondiff"
+	"github.com/loopx-project/loopx-migrate/internal/format/notchecked"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
-	"github.com/loopx-project/loopx-migrate/internal/verify/jsondiff"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 )
 
 // The further samples of a turn. The probed Todo is the most urgent, and the neighbour is Peer's.

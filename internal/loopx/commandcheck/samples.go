@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/coordination"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/format/coordination"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/check"
 )
 

@@ -3,8 +3,8 @@ package commandcheck
 import (
 	"context"
 
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
-	"github.com/loopx-project/loopx-migrate/legacy"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
+	"github.com/loopx-project/loopx-migrate/internal/format/notchecked"
 )
 
 // checkStateFileUpdate adds a Todo, which the state file must then show. LoopX answers with success even if it could
@@ -19,11 +19,11 @@ func (p *Prober) checkStateFileUpdate(ctx context.Context) (ProbeResult, error) 
 	if err != nil || !o.hasPassed() {
 		return ProbeResult{Outcomes: []Outcome{o}}, err
 	}
-	state, err := legacy.ReadState(p.stateFile)
+	state, err := markdown.ReadState(p.stateFile)
 	if err != nil {
 		return ProbeResult{}, err
 	}
-	if _, isCurrent, _ := legacy.Shows(state, p.now.Spell()); !isCurrent { // a malformed file shows nothing
+	if _, isCurrent, _ := markdown.Shows(state, p.now.Spell()); !isCurrent { // a malformed file shows nothing
 		o.addDifference("", "state file", "updated", "not updated")
 	}
 	return ProbeResult{Outcomes: []Outcome{o}}, nil

@@ -2,7 +2,7 @@ package storecheck
 
 import (
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
 )
 
 // checkConnectionOutages breaks the PostgreSQL adapter's connection before, during and after a commit.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
 )
 
 // tryRetriesAndConflicts sends commits that a store must not append. The store must already have three commits.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
 )
 
 // What an adoption accepts, and what a step of package position accepts by itself, speaks of commits

@@ -6,17 +6,17 @@ type layer struct{ packages, mayImport, reason string }
 
 // The families of internal packages, as in docs/development/architecture.md.
 const (
-	cli      = " internal/cli/... "
-	failure  = " internal/failure/... "
-	goal     = " internal/goal/... "
-	loopx    = " internal/loopx/... "
-	postgres = " internal/postgres/... "
-	records  = " internal/records/... "
-	recovery = " internal/recovery/... "
-	sharing  = " internal/sharing/... "
-	stores   = " internal/stores/... "
-	system   = " internal/system/... "
-	verify   = " internal/verify/... "
+	cli           = " internal/cli/... "
+	failureFamily = " internal/failure/... "
+	goal          = " internal/goal/... "
+	loopx         = " internal/loopx/... "
+	postgres      = " internal/postgres/... "
+	records       = " internal/records/... "
+	recovery      = " internal/recovery/... "
+	sharing       = " internal/sharing/... "
+	stores        = " internal/stores/... "
+	system        = " internal/system/... "
+	verify        = " internal/verify/... "
 )
 
 // Groups of packages, from the bottom up.
@@ -60,12 +60,12 @@ var layers = []layer{
 	{stages, formats, "a stage's results reach the next through the manifest, so that they survive a crash"},
 	{"hold", formats + stages, "it says why a step may not run, and opens no store"},
 	{records + "internal/recovery/transfer/record", formats + records + "hold", "they read records, and open no store"},
-	{"position" + failure, contract + leaves + failure + "internal/records manifest fence parity hold position",
+	{"position" + failureFamily, contract + leaves + failureFamily + "internal/records manifest fence parity hold position",
 		"they judge the facts that they are given"},
 	{"side writer" + stores, belowEngine, "they act on one store, and do not know the order of the steps"},
-	{goal, belowEngine + goal + failure + loopx + sharing + "position goals internal/build internal/recovery/reconcile",
+	{goal, belowEngine + goal + failureFamily + loopx + sharing + "position goals internal/build internal/recovery/reconcile",
 		"the engine delegates to them, and they do not know its steps"},
-	{"cutover", engine + goal + failure + loopx + sharing + `internal/recovery/reconcile internal/cli/request evidence
+	{"cutover", engine + goal + failureFamily + loopx + sharing + `internal/recovery/reconcile internal/cli/request evidence
 		writer`, "it puts the stages in order"},
 	{"follow goals", engine, "they ask the engine, and move no authority"},
 
@@ -116,13 +116,13 @@ var layers = []layer{
 
 	// The command line.
 	{"internal/cli/dialog internal/cli/serversetup internal/cli/goallist internal/cli/leftovers",
-		engine + cli + failure + loopx + postgres + recovery + sharing + `. answer view beside evidence store/pgstore
+		engine + cli + failureFamily + loopx + postgres + recovery + sharing + `. answer view beside evidence store/pgstore
 		internal/goal/health`,
 		"they examine Goals and servers, and change them only by running commands"},
 	{cli, engine + cli + pgserver, "they read requests and word results, and open no store"},
-	{"view answer", engine + cli + failure + verify + `view follow evidence canary ladder programs qualify soak
+	{"view answer", engine + cli + failureFamily + verify + `view follow evidence canary ladder programs qualify soak
 		store/pgstore`, "they print the results that they are given"},
-	{"cmd/...", engine + cli + failure + loopx + postgres + recovery + sharing + verify + `. internal/build answer view
+	{"cmd/...", engine + cli + failureFamily + loopx + postgres + recovery + sharing + verify + `. internal/build answer view
 		beside follow programs writer store/... rehearsal report evidence/... canary/... demo ladder qualify soak
 		cmd/internal/... internal/goal/health internal/goal/preflight testdata/fixtures`,
 		"the program contains neither the fleet nor test support"},

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/failure/reason"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 // raisingPlace is a place in the source that builds a refusal with a constant reason code.
@@ -58,7 +58,7 @@ func (p *pkg) addRaisingPlaces(places map[string][]raisingPlace, function *ast.F
 	for n := range ast.Preorder(function) {
 		names, values := p.listRefusalFields(n)
 		i := slices.IndexFunc(names, codeHolder.MatchString)
-		if i < 0 || p.info.Types[values[i]].Value == nil || p.exitAmong(values) == int(hold.KindUsage) {
+		if i < 0 || p.info.Types[values[i]].Value == nil || p.exitAmong(values) == int(failure.KindUsage) {
 			continue
 		}
 		code := constant.StringVal(p.info.Types[values[i]].Value)

@@ -12,11 +12,11 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/bootstrap"
+	"github.com/loopx-project/loopx-migrate/internal/store/filestore"
+	"github.com/loopx-project/loopx-migrate/internal/store/sqlitestore"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/perf"
-	"github.com/loopx-project/loopx-migrate/store/filestore"
-	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
-	"github.com/loopx-project/loopx-migrate/store/storetest"
+	"github.com/loopx-project/loopx-migrate/internal/test/storetest"
 )
 
 // measured are the journals that commands are measured on. In format v0 LoopX cannot

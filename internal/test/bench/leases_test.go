@@ -6,7 +6,8 @@ import (
 	"time"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/perf"
 )
@@ -43,7 +44,7 @@ func migrateAndRollBack(ctx context.Context, registry string) error {
 		{Command: migrate.Rollback},
 	} {
 		plan, err := goal.Preview(ctx, r)
-		if refusal := hold.AsRefusal(err); err != nil && len(refusal.Holds) > 0 {
+		if refusal := failure.AsRefusal(err); err != nil && len(refusal.Holds) > 0 {
 			for _, a := range hold.Acceptances(refusal.Holds) {
 				r.Accept = append(r.Accept, migrate.Acceptance{Hold: a.Hold, Record: a.Record, Reason: "benchmark"})
 			}

@@ -15,10 +15,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/store/sqlitestore"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	earlier "github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
-	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 
 // BenchmarkCutoverStall measures how long nobody can write: from the frozen selector

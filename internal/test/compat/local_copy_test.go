@@ -12,11 +12,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/records/copyrecord"
+	"github.com/loopx-project/loopx-migrate/internal/format/copyrecord"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 const firstWithLocalCopy = "b2871b89" // release 0.15.0
@@ -41,12 +41,12 @@ func TestLocalCopyOfAReleaseIsContinued(t *testing.T) {
 }
 
 func (g *goal) commitToServer(operation string) {
-	server, err := store.Opener{}.Open(g.t.Context(), side.Ref{
+	server, err := stores.Opener{}.Open(g.t.Context(), driver.Ref{
 		Kind:   authority.KindPostgreSQL,
 		Goal:   "harbour-crane",
 		Tenant: "harbour",
 		Server: g.to[1],
-		Access: side.AccessWrite,
+		Access: driver.AccessWrite,
 	})
 	check(g.t, err)
 	defer server.Close()

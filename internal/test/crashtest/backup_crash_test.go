@@ -12,9 +12,10 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/writer"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/goal/testwriter"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 )
 
 // Each effect of a restore, a hand-over and its abort is broken in a real process. An agent then
@@ -123,7 +124,7 @@ func TestAStaleHandOverIsNotPublished(t *testing.T) {
 	w.perform("restore", w.path("loopx.tar.gz"))
 	w.perform("cutover", "--to", "file", "--max-stall", "5m") // a journal has no fence of its own
 	w.execOnce([]string{"LM_FAULT=kill-after:2", "LM_FAULT_OP=rename", "LM_FAULT_MATCH=transfer.json"}, w.planned("export", "--to", "backup:"+w.file(), "--hand-over"))
-	_, err := writer.Mark(t.Context(), store.Opener{}, (&side.Goal{Place: w.place}).Ref(authority.KindFile, side.AccessWrite), "behind-the-fence", "test_event_v0")
+	_, err := testwriter.Mark(t.Context(), stores.Opener{}, (&storeops.Goal{Place: w.place}).Ref(authority.KindFile, driver.AccessWrite), "behind-the-fence", "test_event_v0")
 	w.check(err)
 	if r := w.tool("resume", "--yes"); r.ReasonCode != "step_unfinished" || slices.Contains(w.onDrive(), "shop.tar.gz") {
 		t.Errorf("resume answered %s, and the drive has %q", r.ReasonCode, w.onDrive())

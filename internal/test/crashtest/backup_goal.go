@@ -12,10 +12,11 @@ import (
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/goal/testwriter"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/backuptest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/writer"
 )
 
 // backupGoal is a project, a runtime root and a folder for backups, all in one folder.
@@ -86,7 +87,7 @@ func (w *backupGoal) perform(words ...string) {
 // writes commits as an agent would, and reports whether that was acknowledged.
 func (w *backupGoal) writes(operation string) bool {
 	w.ageTornLocks()
-	_, err := writer.Writer{Place: w.place, Stores: store.Opener{}}.Write(w.t.Context(), operation)
+	_, err := testwriter.Writer{Place: w.place, Stores: stores.Opener{}}.Write(w.t.Context(), operation)
 	if err == nil {
 		w.operations = append(slices.Clone(w.operations), operation)
 	}
@@ -100,8 +101,8 @@ func (w *backupGoal) requireGoalIntact() {
 		w.t.Fatalf("the Goal is %s: %s", r.Facts.State, r.Sentence)
 	}
 	var got []string
-	g := &side.Goal{Place: w.place, Stores: store.Opener{}}
-	database := g.Ref(authority.KindSQLite, side.AccessReadOnly)
+	g := &storeops.Goal{Place: w.place, Stores: stores.Opener{}}
+	database := g.Ref(authority.KindSQLite, driver.AccessReadOnly)
 	_, err := g.Reread(w.t.Context(), database, nil, func(row authority.Row) error {
 		got = append(got, row.OperationID)
 		return nil

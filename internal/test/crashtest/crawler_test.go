@@ -12,10 +12,10 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // mishap is a leftover to which one thing was done that no command does.
@@ -145,9 +145,9 @@ func taken(from string, names ...string) func(*operator) {
 
 // written commits to a journal that nobody may write to.
 func written(o *operator, name string) {
-	ref := side.Ref{Kind: authority.KindFile, Goal: fixture.HistoryGoal, Path: o.world.one(name),
-		IdentityFile: o.world.one("authority/file-v0/store-identity"), Access: side.AccessWrite}
-	store, err := store.Remembering().Open(o.t.Context(), ref)
+	ref := driver.Ref{Kind: authority.KindFile, Goal: fixture.HistoryGoal, Path: o.world.one(name),
+		IdentityFile: o.world.one("authority/file-v0/store-identity"), Access: driver.AccessWrite}
+	store, err := stores.Remembering().Open(o.t.Context(), ref)
 	if err != nil {
 		o.t.Fatal(err)
 	}

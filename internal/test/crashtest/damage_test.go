@@ -6,12 +6,13 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/damagetest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // Status does not read a live database in full, unless a command has found it damaged.
@@ -23,8 +24,8 @@ func TestStatusKnowsWhatVerifyFound_Slow(t *testing.T) {
 		g := e2e.GoalFlags(dir, "harbour-crane")
 		e2e.RunJSON(t, 0, e2e.WithArgs(g, "cutover", "--to", "sqlite", "--yes")...)
 		place, err := authority.NewPlace(filepath.Join(dir, "runtime"), "harbour-crane")
-		database := (&side.Goal{Place: place}).Ref(authority.KindSQLite, side.AccessReadOnly)
-		if err != nil || !damagetest.Byte(t, store.Opener{}, database, 3) {
+		database := (&storeops.Goal{Place: place}).Ref(authority.KindSQLite, driver.AccessReadOnly)
+		if err != nil || !damagetest.Byte(t, stores.Opener{}, database, 3) {
 			t.Fatal("nothing was damaged", err)
 		}
 		e2e.RunJSON(t, 3, e2e.WithArgs(g, command...)...)
@@ -43,8 +44,8 @@ func TestImportOverADamagedCopyStatesItsErrorOnce(t *testing.T) {
 	user := clitest.New(t).In(filepath.Join(dir, "project"))
 	user.Sh("loopx-migrate freeze --to sqlite --yes && loopx-migrate import --yes")
 	path := strings.TrimSpace(user.In(dir).Sh(`find . -name '*.sqlite'`))
-	candidate := side.Ref{Kind: authority.KindSQLite, Goal: "harbour-crane", Path: filepath.Join(dir, path)}
-	if !damagetest.Byte(t, store.Opener{}, candidate, 3) {
+	candidate := driver.Ref{Kind: authority.KindSQLite, Goal: "harbour-crane", Path: filepath.Join(dir, path)}
+	if !damagetest.Byte(t, stores.Opener{}, candidate, 3) {
 		t.Fatal("nothing was damaged")
 	}
 

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/store/filestore"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/store/filestore"
 )
 
 // headSituation is a Goal in a file journal whose head is a coordination head of schema

@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // Surroundings replace what a command gets from outside. A zero field keeps the program's own.
 type Surroundings struct {
-	Stores func() side.Drivers
+	Stores func() driver.Drivers
 	Getenv func(name string) string
 	Now    func() time.Time
 	Log    io.Writer // also gets the standard error

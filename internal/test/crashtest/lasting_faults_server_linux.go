@@ -13,14 +13,14 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
 // The faults in this file are real: a server is cut off or dropped, a disk is filled, a store is deleted. Only the
@@ -241,12 +241,12 @@ func TestLastingFaultsOfALocalTarget(t *testing.T) {
 		"emptied":    func(m *faultedMove, path string) { e2e.WriteFile(m.t, path, nil) },
 		"unreadable": func(m *faultedMove, path string) { clitest.Must(m.t, os.Symlink(filepath.Base(path), path)) },
 		"replaced": func(m *faultedMove, path string) {
-			ref := side.Ref{Kind: authority.KindSQLite, Goal: fixture.HistoryGoal, Path: path, Identity: "sqlite:0123456789abcdef0123456789abcdef"}
+			ref := driver.Ref{Kind: authority.KindSQLite, Goal: fixture.HistoryGoal, Path: path, Identity: "sqlite:0123456789abcdef0123456789abcdef"}
 			if path == m.world.journal() {
 				e2e.WriteFile(m.t, path, []byte("{}"))
 				return
 			}
-			store, err := store.Remembering().Candidate(m.t.Context(), ref)
+			store, err := stores.Remembering().Candidate(m.t.Context(), ref)
 			clitest.Must(m.t, err)
 			clitest.Must(m.t, cmp.Or(store.Seal(m.t.Context()), store.Close()))
 		},

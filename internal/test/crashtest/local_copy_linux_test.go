@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // listOperationsOfCopies returns, for each SQLite file in a folder, which of the operations it has.
@@ -23,8 +23,8 @@ func listOperationsOfCopies(t *testing.T, folder string, operations ...string) (
 	paths, err := filepath.Glob(filepath.Join(folder, "*.sqlite"))
 	require.NoError(t, err)
 	for _, path := range paths {
-		ref := side.Ref{Kind: authority.KindSQLite, Goal: fixture.HistoryGoal, Path: path}
-		file, err := store.Opener{}.Open(t.Context(), ref)
+		ref := driver.Ref{Kind: authority.KindSQLite, Goal: fixture.HistoryGoal, Path: path}
+		file, err := stores.Opener{}.Open(t.Context(), ref)
 		require.NoError(t, err)
 		var found []string
 		for _, operation := range operations {

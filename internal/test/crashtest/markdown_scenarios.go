@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/damagetest"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // prepareMarkdownScenario lays out the legacy files of a Goal: LoopX's small fixture, in a state
@@ -51,7 +51,7 @@ func (w observer) connect() bool {
 	}
 	place, err := authority.NewPlace(w.root, fixture.HistoryGoal)
 	clitest.Must(w.t, err)
-	damagetest.PreselectSQLite(w.t, store.Opener{Wait: time.Minute}, place)
+	damagetest.PreselectSQLite(w.t, stores.Opener{Wait: time.Minute}, place)
 	return true
 }
 

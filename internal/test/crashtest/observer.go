@@ -16,11 +16,11 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // observer looks at a runtime root from outside. It shares no code with the flow, the
@@ -215,9 +215,9 @@ func (w observer) somewhere(acknowledged []string) {
 }
 
 // openStore opens the store that accepts writes.
-func (w observer) openStore(kind string) side.History {
+func (w observer) openStore(kind string) authority.History {
 	w.t.Helper()
-	ref := side.Ref{Kind: authority.Kind(kind), Goal: fixture.HistoryGoal, Access: side.AccessWrite}
+	ref := driver.Ref{Kind: authority.Kind(kind), Goal: fixture.HistoryGoal, Access: driver.AccessWrite}
 	switch ref.Kind {
 	case authority.KindSQLite:
 		ref.Path = w.sqlite()
@@ -226,7 +226,7 @@ func (w observer) openStore(kind string) side.History {
 	case authority.KindPostgreSQL:
 		ref.Server, ref.Tenant = e2e.ServerURL(w.database), "harbour"
 	}
-	store, err := store.Remembering().Open(w.t.Context(), ref)
+	store, err := stores.Remembering().Open(w.t.Context(), ref)
 	if err != nil {
 		w.t.Fatal(err)
 	}

@@ -12,10 +12,10 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // Names below a runtime root. Each stands for one file or folder of the Goal.
@@ -86,7 +86,7 @@ func (o *operator) followAdvice(first string) (deadEnd string) {
 	seen := map[string]bool{} // what was answered since a line changed something
 	for line := o.line(first); ; {
 		answer := o.runCommand(line)
-		if answer.Exit == int(hold.KindUsage) {
+		if answer.Exit == int(failure.KindUsage) {
 			o.t.Errorf("%s was printed to be run next, and is no line that this program takes", e2e.CommandIn(line))
 		}
 		said := e2e.CommandIn(line) + " " + answer.ReasonCode
@@ -174,7 +174,7 @@ func (o operator) runCommand(line []string) (answer e2e.JSONResult) {
 	if answer.Facts.Position != "" {
 		e2e.PositionsMet.Store(answer.Facts.Position, true)
 	}
-	shown := strings.ReplaceAll(screen.Shell(line), o.world.root, "$ROOT")
+	shown := strings.ReplaceAll(cmdline.Shell(line), o.world.root, "$ROOT")
 	o.t.Logf("$ %s\n%d %s: %s %v", shown, r.Exit, answer.ReasonCode, answer.Sentence, answer.Facts.Where)
 	return answer
 }

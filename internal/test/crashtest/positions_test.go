@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // Rows of the table of positions (A is the store that a Goal came from, B the one it went to).
@@ -167,18 +167,18 @@ func edited(o *operator) {
 
 // fencedByAnother is a database that another program has closed, which alone opens it again.
 func fencedByAnother(o *operator) {
-	turn := func(do func(side.Fencer, authority.Applied) error) {
+	turn := func(do func(driver.Fencer, authority.Applied) error) {
 		store := o.world.openStore("sqlite")
 		now, err := store.Load(o.t.Context())
-		if err := errors.Join(err, do(store.(side.Fencer), authority.Applied{Cursor: now.Cursor, Revision: now.Revision}), store.Close()); err != nil {
+		if err := errors.Join(err, do(store.(driver.Fencer), authority.Applied{Cursor: now.Cursor, Revision: now.Revision}), store.Close()); err != nil {
 			o.t.Fatal(err)
 		}
 	}
-	turn(func(f side.Fencer, at authority.Applied) error {
+	turn(func(f driver.Fencer, at authority.Applied) error {
 		return f.EngageFence(o.t.Context(), "another-program", at)
 	})
 	o.meet = func() {
-		turn(func(f side.Fencer, _ authority.Applied) error { return f.LiftFence(o.t.Context(), "another-program") })
+		turn(func(f driver.Fencer, _ authority.Applied) error { return f.LiftFence(o.t.Context(), "another-program") })
 	}
 }
 

@@ -13,11 +13,11 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/goal/testwriter"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/writer"
 )
 
 // Both copies have work of their own. The switch to either is killed before each effect, and printed commands finish it.
@@ -38,7 +38,7 @@ func TestSwitchAfterAServerReturnsBroken(t *testing.T) {
 }
 
 // previewSwitchAfterReturn gives a server up, commits on this host, and returns the command that executes a choice.
-func previewSwitchAfterReturn(t *testing.T, choice string) (c *e2e.ServerCase, agent writer.Writer, g, line []string) {
+func previewSwitchAfterReturn(t *testing.T, choice string) (c *e2e.ServerCase, agent testwriter.Writer, g, line []string) {
 	t.Helper()
 	c, dir, g, lose := e2e.MovedBehindProxy(t)
 	lose()
@@ -48,7 +48,7 @@ func previewSwitchAfterReturn(t *testing.T, choice string) (c *e2e.ServerCase, a
 	}
 	place, err := authority.NewPlace(filepath.Join(dir, "runtime"), c.Goal)
 	clitest.Must(t, err)
-	agent = writer.Writer{Place: place, Stores: store.Opener{}}
+	agent = testwriter.Writer{Place: place, Stores: stores.Opener{}}
 	_, err = agent.Write(t.Context(), "only-on-this-host")
 	clitest.Must(t, err)
 	c.ProxyPort = 0
@@ -112,7 +112,7 @@ func killSwitchAfterReturn(t *testing.T, choice string, effect int) {
 }
 
 func TestClosingAServerAfterAHandOverBroken(t *testing.T) {
-	preview := func(t *testing.T) (c *e2e.ServerCase, agent writer.Writer, g, line []string) {
+	preview := func(t *testing.T) (c *e2e.ServerCase, agent testwriter.Writer, g, line []string) {
 		t.Helper()
 		c, agent, g, _ = previewSwitchAfterReturn(t, "this host")
 		e2e.PreviewAndExecute(t, 0, e2e.WithArgs(g, "export", "--to", "backup:"+t.TempDir(), "--hand-over")...)

@@ -16,14 +16,14 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/coordination"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/format/coordination"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // mended are the Goals that must not pass as they are: what is said against them, and what a person then
@@ -172,8 +172,8 @@ func (g *traveller) thereAndBack() {
 // atWork opens the database for agents, until the function that it returns is called.
 func (g *traveller) atWork() (leave func()) {
 	g.t.Helper()
-	ref := side.Ref{Kind: authority.KindSQLite, Goal: g.id, Path: g.place.Database(), Access: side.AccessWrite}
-	store, err := store.Remembering().Open(g.t.Context(), ref)
+	ref := driver.Ref{Kind: authority.KindSQLite, Goal: g.id, Path: g.place.Database(), Access: driver.AccessWrite}
+	store, err := stores.Remembering().Open(g.t.Context(), ref)
 	if err != nil {
 		g.t.Fatal(err)
 	}

@@ -11,12 +11,12 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/status/states"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/position"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
 )
 
 // A server that was restored from yesterday's dump. Set back behind the promotion, it is
@@ -326,7 +326,7 @@ func TestEveryPositionIsMet_Slow(t *testing.T) {
 			t.Skip("it counts what TestCrawler_Slow, TestLeftovers_Slow and TestPosition... meet: run them too")
 		}
 	}
-	for _, row := range position.PositionsTable() {
+	for _, row := range states.PositionsTable() {
 		if _, was := e2e.PositionsMet.Load(row.Name); was != (unmet[row.Name] == "") {
 			t.Errorf("%q: met %t; otherwise tested: %q", row.Name, was, unmet[row.Name])
 		}

@@ -17,13 +17,13 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/internal/cli/config"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgserver"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // TestTorture runs random schedules for TORTURE_TIME, from seed TORTURE_SEED on; without a time, that seed alone.
@@ -341,7 +341,7 @@ func (m *machine) runCommand(p *process, line []string) (answer e2e.JSONResult) 
 	line = e2e.AllFilledIn(line)
 	around := m.surroundings()
 	around.Unchecked = true
-	shown := strings.ReplaceAll(screen.Shell(slices.DeleteFunc(slices.Clone(line), isGlobal)), m.world.root, "$ROOT")
+	shown := strings.ReplaceAll(cmdline.Shell(slices.DeleteFunc(slices.Clone(line), isGlobal)), m.world.root, "$ROOT")
 	m.say("%s: %s", p.name, shown)
 	m.gives(line)
 	r := runProgramWith(m.t, around, line)
@@ -360,7 +360,7 @@ func (m *machine) runCommand(p *process, line []string) (answer e2e.JSONResult) 
 
 // surroundings give a command the clock of this schedule, short waits, and a probe within this process.
 func (m *machine) surroundings() Surroundings {
-	s := Surroundings{Stores: stores, Now: func() time.Time { return time.Now().Add(m.clock) }, Simulated: true}
+	s := Surroundings{Stores: tortureStores, Now: func() time.Time { return time.Now().Add(m.clock) }, Simulated: true}
 	if d := m.world.database; d != nil {
 		given := map[string]string{config.Variable("postgres"): e2e.ServerURL(d), config.Variable("tenant"): "harbour"}
 		s.Getenv = func(name string) string { return cmp.Or(given[name], os.Getenv(name)) }

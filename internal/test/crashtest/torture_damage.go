@@ -14,10 +14,11 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/damagetest"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // everyDamaged is how seldom a schedule damages a store. It then has no power cut and no restore, which could undo that.
@@ -63,7 +64,7 @@ func (m *machine) damage(rng *rand.Rand) bool {
 	quiet := m.quiet
 	m.quiet = true
 	defer func() { m.quiet = quiet }()
-	ref := (&side.Goal{Place: m.place()}).Ref(authority.KindFile, side.AccessReadOnly)
+	ref := (&storeops.Goal{Place: m.place()}).Ref(authority.KindFile, driver.AccessReadOnly)
 	if ref.Path = paths[rng.IntN(len(paths))]; strings.HasSuffix(ref.Path, ".sqlite") {
 		ref.Kind = authority.KindSQLite
 	}
@@ -73,8 +74,8 @@ func (m *machine) damage(rng *rand.Rand) bool {
 	if exists(ref.Path + "-wal") { // its rows are in the log
 		return false
 	}
-	page, err := side.Query(context.Background(), stores(), ref,
-		func(store side.History, ctx context.Context) (authority.Page, error) {
+	page, err := storeops.Query(context.Background(), tortureStores(), ref,
+		func(store authority.History, ctx context.Context) (authority.Page, error) {
 			return store.Scan(ctx, 0, 100)
 		})
 	if err != nil || len(page.Transactions) == 0 {
@@ -82,10 +83,10 @@ func (m *machine) damage(rng *rand.Rand) bool {
 	}
 	row, rewrite := page.Transactions[rng.IntN(len(page.Transactions))], rng.IntN(2) == 0
 	before, _ := os.ReadFile(ref.Path)
-	spoil := map[bool]func(testing.TB, side.Drivers, side.Ref, authority.Cursor) bool{
+	spoil := map[bool]func(testing.TB, driver.Drivers, driver.Ref, authority.Cursor) bool{
 		false: damagetest.Byte, true: damagetest.Rewrite,
 	}[rewrite]
-	if !spoil(m.t, stores(), ref, row.Cursor) {
+	if !spoil(m.t, tortureStores(), ref, row.Cursor) {
 		return false
 	}
 	after, _ := os.ReadFile(ref.Path)

@@ -11,20 +11,21 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/goal/testwriter"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/internal/test/e2e"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/writer"
 )
 
 // lockWait is how long everybody waits for a lock: whoever holds it is stopped, and will not give it up.
 const lockWait = 20 * time.Millisecond
 
-func stores() side.Drivers {
-	s := store.Remembering()
+func tortureStores() driver.Drivers {
+	s := stores.Remembering()
 	s.Wait = lockWait
 	return s
 }
@@ -55,9 +56,9 @@ func (m *machine) write() {
 	case m.world.files:
 		applied, err = m.addTodo(place, id)
 	case m.world.database != nil && m.world.writable() == "postgresql":
-		applied, err = writer.Mark(context.Background(), stores(), m.served(), id, "written_v0")
+		applied, err = testwriter.Mark(context.Background(), tortureStores(), m.served(), id, "written_v0")
 	default:
-		applied, err = writer.Writer{Place: place, Stores: stores(), LockWait: lockWait}.Write(context.Background(), id)
+		applied, err = testwriter.Writer{Place: place, Stores: tortureStores(), LockWait: lockWait}.Write(context.Background(), id)
 	}
 	m.say("%s: %s: %v", p.name, id, err)
 	unknown := p.dead != nil || errors.Is(err, authority.ErrAmbiguous) || errors.Is(err, atomicfile.ErrUnsettled) || err != nil && applied.Cursor > 0
@@ -75,7 +76,7 @@ func (m *machine) addTodo(place authority.Place, id string) (applied authority.A
 	defer func() { err = errors.Join(err, maintenance.Release()) }()
 	kind := m.world.writable()
 	if kind != "legacy" && kind != "" {
-		ref := (&side.Goal{Place: place}).Ref(authority.Kind(kind), side.AccessWrite)
+		ref := (&storeops.Goal{Place: place}).Ref(authority.Kind(kind), driver.AccessWrite)
 		if kind == "postgresql" {
 			ref = m.served()
 		}
@@ -101,8 +102,8 @@ func (m *machine) addTodo(place authority.Place, id string) (applied authority.A
 	return applied, err
 }
 
-func (m *machine) addToStore(ctx context.Context, ref side.Ref, id string) (applied authority.Applied, err error) {
-	s, err := stores().Open(ctx, ref)
+func (m *machine) addToStore(ctx context.Context, ref driver.Ref, id string) (applied authority.Applied, err error) {
+	s, err := tortureStores().Open(ctx, ref)
 	if err != nil {
 		return applied, err
 	}
@@ -119,6 +120,6 @@ func (m *machine) addToStore(ctx context.Context, ref side.Ref, id string) (appl
 }
 
 // served is the Goal in the server, as a writer opens it.
-func (m *machine) served() side.Ref {
-	return side.Ref{Kind: authority.KindPostgreSQL, Goal: fixture.HistoryGoal, Access: side.AccessWrite, Server: e2e.ServerURL(m.world.database), Tenant: "harbour"}
+func (m *machine) served() driver.Ref {
+	return driver.Ref{Kind: authority.KindPostgreSQL, Goal: fixture.HistoryGoal, Access: driver.AccessWrite, Server: e2e.ServerURL(m.world.database), Tenant: "harbour"}
 }

@@ -9,9 +9,9 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // hostWithDatabase is a runtime root whose SQLite store has one commit with these Todos.
@@ -22,7 +22,7 @@ func hostWithDatabase(t *testing.T, goal, todos string) authority.Place {
 	if err := errors.Join(err, os.MkdirAll(place.SQLiteDir(), 0o700), os.MkdirAll(place.Transition(), 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	database, err := store.Opener{}.Begin(t.Context(), side.Ref{Kind: authority.KindSQLite, Goal: goal, Path: place.Database(), Identity: identity})
+	database, err := stores.Opener{}.Begin(t.Context(), driver.Ref{Kind: authority.KindSQLite, Goal: goal, Path: place.Database(), Identity: identity})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,10 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 func (l ManyGoals) withDatabase(db *pgtest.Database) ManyGoals {
@@ -81,8 +81,8 @@ func (l ManyGoals) commitTo(kind string, db *pgtest.Database) {
 		return
 	}
 	ctx := l.T.Context()
-	server, err := store.Opener{}.Open(ctx, side.Ref{
-		Kind: authority.KindPostgreSQL, Goal: "g00", Server: db.DSN(pgtest.Admin), Tenant: "acme", Access: side.AccessWrite,
+	server, err := stores.Opener{}.Open(ctx, driver.Ref{
+		Kind: authority.KindPostgreSQL, Goal: "g00", Server: db.DSN(pgtest.Admin), Tenant: "acme", Access: driver.AccessWrite,
 	})
 	require.NoError(l.T, err)
 	defer server.Close()

@@ -10,11 +10,11 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/goal/testwriter"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/sqlitestore"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
-	"github.com/loopx-project/loopx-migrate/writer"
 )
 
 func TestCase28TwoFamiliesOfLocks(t *testing.T) {
@@ -128,7 +128,7 @@ func TestCase56DatabaseCopiedWithoutItsWAL(t *testing.T) {
 	}
 	WriteFile(t, other, text)
 	RunJSON(t, 0, WithArgs(g, "compare", "--left", "file:", "--right", "sqlite:"+other)...)
-	applied, err := writer.Mark(t.Context(), store.Remembering(), side.Ref{Kind: authority.KindSQLite, Goal: "wal-goal", Path: database, Access: side.AccessWrite}, "later", "test_event_v1")
+	applied, err := testwriter.Mark(t.Context(), stores.Remembering(), driver.Ref{Kind: authority.KindSQLite, Goal: "wal-goal", Path: database, Access: driver.AccessWrite}, "later", "test_event_v1")
 	if err != nil {
 		t.Fatal(err)
 	}

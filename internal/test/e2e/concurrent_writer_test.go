@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/goal/testwriter"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/writer"
 )
 
 // keepCommitting writes to a Goal until the test ends. A frozen Goal refuses some of the commits.
@@ -23,7 +23,7 @@ func (l ManyGoals) keepCommitting(goal string) {
 	if err != nil {
 		l.T.Fatal(err)
 	}
-	agent := writer.Writer{Place: place, Stores: store.Opener{}, LockWait: time.Minute}
+	agent := testwriter.Writer{Place: place, Stores: stores.Opener{}, LockWait: time.Minute}
 	if _, err := agent.Write(l.T.Context(), "first"); err != nil {
 		l.T.Fatal(err)
 	}

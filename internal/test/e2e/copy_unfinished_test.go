@@ -8,30 +8,31 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/bootstrap"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/nokvtest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // diskFills has room for a copy's rows, but not for its seal.
-type diskFills struct{ side.Drivers }
+type diskFills struct{ driver.Drivers }
 
-func (s diskFills) Candidate(ctx context.Context, ref side.Ref) (bootstrap.Candidate, error) {
+func (s diskFills) Candidate(ctx context.Context, ref driver.Ref) (authority.Candidate, error) {
 	candidate, err := s.Drivers.Candidate(ctx, ref)
 	return unsealable{candidate}, err
 }
 
-type unsealable struct{ bootstrap.Candidate }
+type unsealable struct{ authority.Candidate }
 
 func (c unsealable) Seal(ctx context.Context) error { return errors.Join(c.Flush(ctx), syscall.ENOSPC) }
 
-func storeAt(t *testing.T, url string) side.Ref {
+func storeAt(t *testing.T, url string) driver.Ref {
 	t.Helper()
-	at, err := store.Parse(url)
+	at, err := stores.Parse(url)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,11 +44,11 @@ func storeAt(t *testing.T, url string) side.Ref {
 }
 
 // exportOfThree previews the export of a journal with three transactions, and returns its execution.
-func exportOfThree(t *testing.T, flow *cutover.Flow, to side.Ref) func() error {
+func exportOfThree(t *testing.T, flow *cutover.Flow, to driver.Ref) func() error {
 	t.Helper()
 	journal, _ := fixture.FileV0(t, t.TempDir(), nokvGoal, fixture.History(1, 3, 1, 10))
 	from := storeAt(t, "file:"+journal)
-	r := cutover.Request{Command: "export", OperationID: "export-1"}
+	r := request.Request{Command: "export", OperationID: "export-1"}
 	preview, err := flow.CopyAlone(t.Context(), r, from, to)
 	if err != nil {
 		t.Fatal(err)
@@ -62,12 +63,12 @@ func exportOfThree(t *testing.T, flow *cutover.Flow, to side.Ref) func() error {
 func TestExportToAFullDiskIsUnfinished(t *testing.T) {
 	t.Parallel()
 	for _, url := range []string{"sqlite:" + filepath.Join(t.TempDir(), "goal.db"), "file:" + filepath.Join(t.TempDir(), "goal.json")} {
-		flow := &cutover.Flow{Stores: diskFills{store.Opener{}}}
+		flow := &cutover.Flow{Stores: diskFills{stores.Opener{}}}
 		export := exportOfThree(t, flow, storeAt(t, url))
-		if err := export(); !errors.Is(err, syscall.ENOSPC) || hold.AsRefusal(err).Reason != "copy_unfinished" {
+		if err := export(); !errors.Is(err, syscall.ENOSPC) || failure.AsRefusal(err).Reason != "copy_unfinished" {
 			t.Errorf("%s: %v", url, err)
 		}
-		flow.Stores = store.Opener{}
+		flow.Stores = stores.Opener{}
 		if err := export(); err != nil {
 			t.Errorf("%s, once there is room: %v", url, err)
 		}
@@ -77,7 +78,7 @@ func TestExportToAFullDiskIsUnfinished(t *testing.T) {
 func TestProgressOfAnExportCountsPublishes(t *testing.T) {
 	t.Parallel()
 	server, signs := nokvtest.New(t), 0
-	flow := &cutover.Flow{Stores: store.Opener{}, Watch: func(p side.Progress) {
+	flow := &cutover.Flow{Stores: stores.Opener{}, Watch: func(p progress.Report) {
 		if p.Act != "copy" {
 			return
 		}
@@ -86,7 +87,7 @@ func TestProgressOfAnExportCountsPublishes(t *testing.T) {
 			t.Errorf("%d of %d after %d publishes", p.Done, p.Total, published)
 		}
 	}}
-	to := side.Ref{Kind: authority.KindNoKV, Goal: nokvGoal, Workbench: "loopx", Tenant: "harbour", Server: server.Config(t)}
+	to := driver.Ref{Kind: authority.KindNoKV, Goal: nokvGoal, Workbench: "loopx", Tenant: "harbour", Server: server.Config(t)}
 	if err := exportOfThree(t, flow, to)(); err != nil || signs < 3 {
 		t.Errorf("%d signs of progress: %v", signs, err)
 	}

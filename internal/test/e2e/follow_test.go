@@ -13,12 +13,12 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // A Goal in a server takes 100 commits a second. A copy in SQLite follows it, by a process that is killed five times,
@@ -148,7 +148,7 @@ type steady struct {
 	moved        int           // of them in the store that the Goal went to
 	longest      time.Duration // between two commits
 
-	store side.History
+	store authority.History
 	head  authority.Head
 	text  string // of the selector that the store is from
 }
@@ -209,12 +209,12 @@ func (s *steady) opens(ctx context.Context, now fence.SelectorView) (err error) 
 	if s.store != nil {
 		_ = s.store.Close()
 	}
-	ref := side.Ref{Kind: now.Selection.Provider, Goal: s.Goal, Access: side.AccessWrite, Path: s.place.Database()}
+	ref := driver.Ref{Kind: now.Selection.Provider, Goal: s.Goal, Access: driver.AccessWrite, Path: s.place.Database()}
 	if ref.Kind == authority.KindPostgreSQL {
 		ref.Path, ref.Server, ref.Tenant = "", s.URLForRole(s.Operator), "t1"
 	}
 	s.text = string(now.Text)
-	if s.store, err = store.Remembering().Open(ctx, ref); err != nil {
+	if s.store, err = stores.Remembering().Open(ctx, ref); err != nil {
 		return err
 	}
 	s.head, err = s.store.Load(ctx)

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
@@ -57,7 +57,7 @@ func TestGrantWithdrawnWhileACommandWaits_Slow(t *testing.T) {
 	go func() { defer close(denied); denied <- h.runAs(bob, 3, bobs...) }()
 	waits() // he was asked for his grant, had it, and now asks for the lock
 	WriteFile(t, gate, nil)
-	if r := withdrawal.Wait().OK(t); r.Str("status") != answer.Done {
+	if r := withdrawal.Wait().OK(t); r.Str("status") != output.Done {
 		t.Errorf("want the grant withdrawn\n%s", r)
 	}
 	if got := <-denied; got.ReasonCode != "permission_denied" || len(got.Facts.Result) != 0 {

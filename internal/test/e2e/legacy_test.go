@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
@@ -61,7 +61,7 @@ func TestLegacyGoalThereAndBack(t *testing.T) {
 			t.Errorf("what %s says to run next is held by %s", name, got.ReasonCode)
 		}
 		accepted := append(append(next, "--accept", "loopx_0_5_1_seen:demo-small"), owned...)
-		if got := RunJSON(t, 0, accepted...); got.Status != answer.Preview {
+		if got := RunJSON(t, 0, accepted...); got.Status != output.Preview {
 			t.Errorf("what %s says to run next, with the hold accepted: %s", name, got.Status)
 		}
 	}

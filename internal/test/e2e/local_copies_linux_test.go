@@ -16,12 +16,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 const moveMarkdownToServer = "cutover --to postgres --writers-stopped --handoff-mode soft_claim" + waiveAndMove
@@ -102,7 +103,7 @@ func (m copiedMachine) awaitReport(pattern string) {
 }
 
 func (m copiedMachine) hasCommit(path, goal, operation string) bool {
-	opened, err := store.Opener{}.Open(m.t.Context(), side.Ref{Kind: authority.KindSQLite, Goal: goal, Path: path})
+	opened, err := stores.Opener{}.Open(m.t.Context(), driver.Ref{Kind: authority.KindSQLite, Goal: goal, Path: path})
 	require.NoError(m.t, err)
 	defer opened.Close()
 	_, err = opened.Receipt(m.t.Context(), operation)
@@ -234,8 +235,8 @@ func TestCopyIsSetAsideOnlyIfItIsTheGoalsOwnAndItsLossWasAccepted_Slow(t *testin
 	m.pollOnce().Want(t, 5, "the server lacks 1 commit")
 	assert.Len(t, m.listSetAside(), 1, "the earlier hold does not cover the later loss")
 
-	server := side.Ref{Kind: authority.KindPostgreSQL, Goal: "g00", Server: agent.URLForRole(m.role), Tenant: "t1"}
-	_, err = side.BlockOperations(t.Context(), &side.Goal{Stores: store.Opener{}}, server, []string{"lost later"})
+	server := driver.Ref{Kind: authority.KindPostgreSQL, Goal: "g00", Server: agent.URLForRole(m.role), Tenant: "t1"}
+	_, err = storeops.BlockOperations(t.Context(), &storeops.Goal{Stores: stores.Opener{}}, server, []string{"lost later"})
 	require.NoError(t, err)
 	m.pollOnce().Want(t, 0, "were given up") // as when another host has accepted the loss
 }

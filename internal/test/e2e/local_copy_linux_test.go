@@ -15,13 +15,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
-	"github.com/loopx-project/loopx-migrate/internal/stores/lastseen"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 const (
@@ -65,8 +65,8 @@ func (g copiedGoal) commitAndAwaitCopy(operation string) {
 }
 
 func (g copiedGoal) hasCopied(operation string) bool {
-	file := side.Ref{Kind: authority.KindSQLite, Goal: g.agent.Goal, Path: filepath.Join(g.Dir, "copy.sqlite")}
-	opened, err := store.Opener{}.Open(g.t.Context(), file)
+	file := driver.Ref{Kind: authority.KindSQLite, Goal: g.agent.Goal, Path: filepath.Join(g.Dir, "copy.sqlite")}
+	opened, err := stores.Opener{}.Open(g.t.Context(), file)
 	require.NoError(g.t, err)
 	defer opened.Close()
 	_, err = opened.Receipt(g.t.Context(), operation)
@@ -261,9 +261,9 @@ func (g copiedGoal) readSeen() manifest.Seen {
 func (g copiedGoal) admitAgent() error {
 	place, err := authority.NewPlace(g.Root, g.agent.Goal)
 	require.NoError(g.t, err)
-	goal := &side.Goal{Place: place, Folder: g.openFolder(), Stores: store.Opener{}, Server: g.agent.URLForRole(g.role)}
-	server := goal.Live(side.LocateInServer(goal, nil), side.AccessReadOnly)
-	_, err = lastseen.Admit(g.t.Context(), goal, server, lastseen.OwnDatabase)
+	goal := &storeops.Goal{Place: place, Folder: g.openFolder(), Stores: stores.Opener{}, Server: g.agent.URLForRole(g.role)}
+	server := goal.Live(storeops.LocateInServer(goal, nil), driver.AccessReadOnly)
+	_, err = storeops.AdmitCommit(g.t.Context(), goal, server, storeops.OwnDatabase)
 	return err
 }
 
@@ -280,7 +280,7 @@ func TestCopiedCommitOfAnotherHostCountsAsSeen(t *testing.T) {
 	g.failOverTo(dump)
 
 	running.Wait().Want(t, 5, "lacks at least 1 commit")
-	assert.ErrorIs(t, g.admitAgent(), lastseen.ErrCommitsMissing)
+	assert.ErrorIs(t, g.admitAgent(), storeops.ErrCommitsMissing)
 	g.RunCLI(restoreCopy).OK(t)
 	assert.NoError(t, g.admitAgent())
 }

@@ -13,10 +13,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
-	"github.com/loopx-project/loopx-migrate/internal/postgres/login"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
-	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/hook"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/login"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 const (
@@ -93,9 +95,9 @@ func TestGoAPIReadsWithTheHooksLogin_Slow(t *testing.T) {
 	assert.ErrorContains(t, err, "the role "+m.role)
 
 	flow := goal.Flow.Goal()
-	stores := plain.User{Home: m.Home}.WithFallback(flow.Stores, login.Read)
-	forWriting := flow.Live(side.LocateInServer(flow, nil), side.AccessWrite)
-	_, err = side.Query(t.Context(), stores, forWriting, side.History.Load)
+	stores := hook.User{Home: m.Home}.WithFallback(flow.Stores, login.Read)
+	forWriting := flow.Live(storeops.LocateInServer(flow, nil), driver.AccessWrite)
+	_, err = storeops.Query(t.Context(), stores, forWriting, authority.History.Load)
 	assert.ErrorContains(t, err, "the role "+m.role, "a store was opened for writing with the hook's login")
 }
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/internal/cli/config"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // WithRealLimits is the name in PATH under which the program under test keeps its default limits.

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // A server as providers run one: at a distance, and with the secrets in its URL. The long form adds 80 ms to each

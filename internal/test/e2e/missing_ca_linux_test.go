@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 func TestMissingCAFileIsBlamedOnTheSettingThatNamesIt(t *testing.T) {

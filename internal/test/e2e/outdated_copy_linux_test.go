@@ -9,11 +9,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/goal/testwriter"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/writer"
 )
 
 const (
@@ -21,10 +21,10 @@ const (
 	backUpBakery = "loopx-migrate export --to backup:../night.tar.gz --yes"
 )
 
-func commitLater(t *testing.T, ref side.Ref) {
+func commitLater(t *testing.T, ref driver.Ref) {
 	t.Helper()
-	ref.Access = side.AccessWrite
-	_, err := writer.Mark(t.Context(), store.Opener{}, ref, "later", "case_event_v0")
+	ref.Access = driver.AccessWrite
+	_, err := testwriter.Mark(t.Context(), stores.Opener{}, ref, "later", "case_event_v0")
 	require.NoError(t, err)
 }
 
@@ -39,7 +39,7 @@ func TestOldCopyOfARootIsNotAdvisedOnceItIsBehind(t *testing.T) {
 	user.Expect("loopx-migrate status", 6, "Mount "+mount, useCopy)
 
 	user.Sh("cp -a ~/.loopx ~/disk")
-	commitLater(t, side.Ref{Kind: authority.KindSQLite, Goal: "bakery", Path: disk.Database()})
+	commitLater(t, driver.Ref{Kind: authority.KindSQLite, Goal: "bakery", Path: disk.Database()})
 	user.Sh("loopx-migrate project --yes && " + backUpBakery + " && mv ~/disk ~/unmounted")
 
 	status := user.Shell("loopx-migrate status").Want(t, 6, mount, "ends at cursor 1, while the state file shows 2")
@@ -93,7 +93,7 @@ func TestOlderCopyIsAdoptedOnlyOnceTheOriginalIsOff_Slow(t *testing.T) {
 	original.WaitForNobody(t)
 	clone.Promote(t)
 	copied := m.DB.On(clone)
-	commitLater(t, side.Ref{
+	commitLater(t, driver.Ref{
 		Kind: authority.KindPostgreSQL, Goal: "harbour-crane", Server: m.DB.DSN(pgtest.Admin), Tenant: "acme",
 	})
 	m.Sh("loopx-migrate status")

@@ -7,14 +7,14 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/plain"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/hook"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 const recordAddress = "loopx-migrate adopt --all --yes"
 
 func (m ServerUser) agentsURL() string {
-	return plain.User{Home: m.Home}.Server(strings.TrimSpace(m.recordedURL()) + "?sslmode=disable")
+	return hook.User{Home: m.Home}.Server(strings.TrimSpace(m.recordedURL()) + "?sslmode=disable")
 }
 
 // assertAgentsAndBackupsWork logs in as the hook does, and writes a backup as cron does.

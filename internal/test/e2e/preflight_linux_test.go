@@ -6,11 +6,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate"
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 func TestEmptiedDatabaseGivesNoBackupOfTheOldMarkdown(t *testing.T) {
@@ -48,7 +48,7 @@ func TestNoCommandChangesTheGoalOfAnotherProject(t *testing.T) {
 	goal, err := migrate.Open(migrate.Options{Surroundings: &fence.Surroundings{Folder: garden.Dir, Home: garden.Home}})
 	require.NoError(t, err)
 	_, err = goal.Preview(t.Context(), migrate.Request{Command: migrate.Rollback})
-	assert.Equal(t, "goal_id_required", hold.AsRefusal(err).Reason)
+	assert.Equal(t, "goal_id_required", failure.AsRefusal(err).Reason)
 }
 
 // promoteCopy returns a physical copy of the user's database, which has every commit and takes writes.

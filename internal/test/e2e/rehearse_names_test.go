@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // namedServer is a real database and the ways to name it.

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/stretchr/testify/assert"
 
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 func TestRehearsalDoesNotAskTheServerThatTheGoalHasLeft_Slow(t *testing.T) {

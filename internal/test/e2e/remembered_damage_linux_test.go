@@ -9,11 +9,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/damagetest"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 func TestStatusReportsTheDamageThatABackupHasMetInPostgreSQL(t *testing.T) {
@@ -37,8 +37,8 @@ func TestStatusReportsTheDamageThatABackupHasMetInSQLite(t *testing.T) {
 	user.RunCLI("cutover --to sqlite --yes").OK(t)
 	place, err := authority.NewPlace(filepath.Join(dir, "runtime"), "harbour-crane")
 	require.NoError(t, err)
-	database := side.Ref{Kind: authority.KindSQLite, Goal: place.GoalID(), Path: place.Database()}
-	require.True(t, damagetest.Byte(t, store.Opener{}, database, 2))
+	database := driver.Ref{Kind: authority.KindSQLite, Goal: place.GoalID(), Path: place.Database()}
+	require.True(t, damagetest.Byte(t, stores.Opener{}, database, 2))
 	user.RunCLI("status").OK(t)
 	require.NoError(t, os.RemoveAll(manifest.Open(place).Dir())) // as for a Goal that LoopX created there
 

@@ -9,13 +9,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/answer"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/cli/cmdline"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // JSONResult is what --output json printed, as far as tests look at it.
@@ -122,7 +122,7 @@ func EffectLines(t *testing.T, args ...string) []string {
 
 // FilledIn is a printed line as a person runs it who accepts what is in it.
 func FilledIn(line string) string {
-	return strings.NewReplacer(answer.OwnerToFill, "ops", answer.ReasonToFill, "it is a test").Replace(line)
+	return strings.NewReplacer(output.OwnerToFill, "ops", output.ReasonToFill, "it is a test").Replace(line)
 }
 
 // AllFilledIn is FilledIn for a line in words.

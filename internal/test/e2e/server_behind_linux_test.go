@@ -4,12 +4,11 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/writer"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/goal/testwriter"
 )
 
 // moveOutAndBack returns dumps from before and after the Goal's rollback. Both lack its second move to the server, and
@@ -54,6 +53,6 @@ func TestClosedServerFromBeforeASecondMoveIsNotCalledDamaged(t *testing.T) {
 func (g copiedGoal) commitLocally(operation string) {
 	place, err := authority.NewPlace(g.Root, g.agent.Goal)
 	require.NoError(g.t, err)
-	_, err = writer.Writer{Place: place, Stores: store.Opener{}}.Write(g.t.Context(), operation)
+	_, err = testwriter.Writer{Place: place, Stores: stores.Opener{}}.Write(g.t.Context(), operation)
 	require.NoError(g.t, err)
 }

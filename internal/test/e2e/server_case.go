@@ -16,13 +16,13 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/head"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // ServerCase is a case with a database of its own, installed, and the flags that name the
@@ -117,9 +117,9 @@ func (c *ServerCase) CommitTo(t *testing.T, operation string) {
 }
 
 // store opens the Goal in the server as an agent does.
-func (c *ServerCase) store(t *testing.T) side.History {
+func (c *ServerCase) store(t *testing.T) authority.History {
 	t.Helper()
-	store, err := store.Remembering().Open(t.Context(), side.Ref{Kind: authority.KindPostgreSQL, Goal: c.Goal, Server: c.URLForRole(c.Operator), Tenant: "t1", Access: side.AccessWrite})
+	store, err := stores.Remembering().Open(t.Context(), driver.Ref{Kind: authority.KindPostgreSQL, Goal: c.Goal, Server: c.URLForRole(c.Operator), Tenant: "t1", Access: driver.AccessWrite})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 func TestCase194SchemaPreparedByTheAdministrator(t *testing.T) {

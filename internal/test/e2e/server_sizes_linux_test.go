@@ -10,11 +10,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 const previewMoveToAcme = "cutover --to postgres --tenant acme" +
@@ -43,11 +44,11 @@ func (g grownGoal) commit(kind authority.Kind, commits int) {
 	ctx := g.T.Context()
 	place, err := authority.NewPlace(g.Root, "bakery")
 	require.NoError(g.T, err)
-	ref := (&side.Goal{Place: place}).Ref(kind, side.AccessWrite)
+	ref := (&storeops.Goal{Place: place}).Ref(kind, driver.AccessWrite)
 	if kind == authority.KindPostgreSQL {
 		ref.Server, ref.Tenant = g.DB.DSN(g.role), "acme"
 	}
-	history, err := store.Remembering().Open(ctx, ref)
+	history, err := stores.Remembering().Open(ctx, ref)
 	require.NoError(g.T, err)
 	head, err := history.Load(ctx)
 	require.NoError(g.T, err)

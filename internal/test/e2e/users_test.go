@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/answer"
+	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
@@ -101,7 +101,7 @@ func copyProgram(t *testing.T, to string) {
 func (h multiUserGoal) previewAndExecute(p osUser, args ...string) []string {
 	h.Helper()
 	line := h.runAs(p, 0, args...).Next.Argv[4:] // after the program and the flags of as
-	if got := h.runAs(p, 0, line...); got.Status != answer.Done {
+	if got := h.runAs(p, 0, line...); got.Status != output.Done {
 		h.Errorf("%v: %s", line, got.Status)
 	}
 	return line

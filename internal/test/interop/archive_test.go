@@ -11,10 +11,10 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/export"
+	"github.com/loopx-project/loopx-migrate/internal/store/filestore"
+	"github.com/loopx-project/loopx-migrate/internal/store/sqlitestore"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/store/filestore"
-	"github.com/loopx-project/loopx-migrate/store/sqlitestore"
 )
 
 // archive runs a verb of LoopX's authority-archive, which must succeed with that status.

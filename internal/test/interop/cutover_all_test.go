@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // manyGoals is a machine with Markdown Goals g0, g1, ... that LoopX 1.2.0 made, each in its own project.

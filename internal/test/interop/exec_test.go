@@ -20,7 +20,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
@@ -79,7 +79,7 @@ func awaitGateways(t *testing.T, home string, n int) {
 // hookCall prints what a method of the hook's store answers.
 func hookCall(t *testing.T, address string, selector []byte, method string) []string {
 	t.Helper()
-	hook, err := filepath.Abs("../../sharing/gateway/hook.cjs")
+	hook, err := filepath.Abs("../../loopx/gateway/hook.cjs")
 	clitest.Must(t, err)
 	return []string{"env", "LOOPX_MIGRATE_GATEWAY=" + address, "node", "-e", fmt.Sprintf(
 		`const store = require(%q).openStore("/", %s);
@@ -138,7 +138,7 @@ func TestInstalledHookRepeatsOnlyAnUnsentRequestAtANewGateway(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir, received := listenAsGateways(t, c.gateways...)
-			sources, err := filepath.Abs("../../sharing")
+			sources, err := filepath.Abs("../../engine/sharing")
 			require.NoError(t, err)
 			program := filepath.Join(dir, "program")
 			require.NoError(t, fixture.WriteExecutable(program, []byte(script), 0o700))

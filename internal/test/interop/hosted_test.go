@@ -14,9 +14,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // The guide's first recipe, in a terminal. TLS is required through libpq's variables and a relative path, which

@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 const (
@@ -174,7 +174,7 @@ func TestAFastClockGetsNoLeaseEarly_Slow(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() {
-		ended <- gateway.ServeTLS(ctx, listener, certificate, gateway.Config{Stores: store.Opener{}, Root: root, Now: now})
+		ended <- gateway.ServeTLS(ctx, listener, certificate, gateway.Config{Stores: stores.Opener{}, Root: root, Now: now})
 	}()
 	defer func() { cancel(); clitest.Must(t, <-ended) }()
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/goals"
+	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
@@ -85,8 +85,8 @@ func TestResolverAgreesWithLoopX(t *testing.T) {
 	text, err := json.Marshal(layouts)
 	clitest.Must(t, err)
 	layFile(t, list, text)
-	locate := filepath.Join(fixture.Root(t), "internal/test/interop/testdata/locate.py")
-	theirs := testHost(t).RunJSON(filepath.Join(filepath.Dir(installed.loopx), "python"), locate, list)
+	locateValue := filepath.Join(fixture.Root(t), "internal/test/interop/testdata/locate.py")
+	theirs := testHost(t).RunJSON(filepath.Join(filepath.Dir(installed.loopx), "python"), locateValue, list)
 	var same, refused, migrated int
 	for i, l := range layouts {
 		seed := strconv.Itoa(i)
@@ -97,7 +97,7 @@ func TestResolverAgreesWithLoopX(t *testing.T) {
 			t.Chdir(l.Cwd)
 			t.Setenv("HOME", l.Home)
 			t.Setenv("LOOPX_REGISTRY", l.Variable)
-			set, err := goals.Open(goals.Choice{Registry: l.Flag}, goals.Environment)
+			set, err := locate.Open(locate.Choice{Registry: l.Flag}, locate.Environment)
 			clitest.Must(t, err)
 			home, err := set.Home(l.ID)
 			if err != nil && l.ambiguous && strings.Contains(err.Error(), "registry_ambiguous") {
@@ -120,7 +120,7 @@ func TestResolverAgreesWithLoopX(t *testing.T) {
 }
 
 // migrateLayout lets LoopX's command line judge: it writes only behind a fence in the root that it resolves.
-func migrateLayout(t *testing.T, ours string, l layout, home goals.Home) {
+func migrateLayout(t *testing.T, ours string, l layout, home locate.Home) {
 	clitest.Must(t, os.MkdirAll(home.Place.Root(), 0o700))
 	u := projectUser{Host: testHost(t).In(l.Cwd), ours: ours, id: l.ID}
 	if l.Flag != "" {

@@ -16,12 +16,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/goal/testwriter"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
-	gowriter "github.com/loopx-project/loopx-migrate/writer"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // BenchmarkInteropLocalCopy makes 1,000 small commits beside the copy, and then leaves it idle. Each batch follows a
@@ -29,7 +29,7 @@ import (
 func BenchmarkInteropLocalCopy(b *testing.B) {
 	const batches, batchSize, warmUp, idleTime = 100, 10, 20, 30 * time.Second
 	c := newCustomerInPostgreSQL(b)
-	stores := store.Opener{}.Pooled()
+	stores := stores.Opener{}.Pooled()
 	defer stores.Close()
 	server := c.refInServer("shop")
 	running := c.startLocalCopy()
@@ -38,7 +38,7 @@ func BenchmarkInteropLocalCopy(b *testing.B) {
 		began := time.Now()
 		for range n {
 			commits++
-			_, err := gowriter.Mark(b.Context(), stores, server, strconv.Itoa(commits), "test_event_v0")
+			_, err := testwriter.Mark(b.Context(), stores, server, strconv.Itoa(commits), "test_event_v0")
 			require.NoError(b, err)
 		}
 		c.awaitCopyOf(strconv.Itoa(commits), running)
@@ -75,13 +75,13 @@ func measureCopyOfGoals(b *testing.B, goals int) {
 	const rounds, idleTime = 10, 30 * time.Second
 	c := newCustomerInPostgreSQL(b)
 	ids := c.addGoalsToServer(goals - 1)
-	stores := store.Opener{}.Pooled()
+	stores := stores.Opener{}.Pooled()
 	defer stores.Close()
 	running := c.startLocalCopy()
 	commitAndAwaitCopies := func(operation string) (lag time.Duration) {
 		committed := map[string]time.Time{}
 		for _, id := range ids {
-			_, err := gowriter.Mark(b.Context(), stores, c.refInServer(id), operation, "test_event_v0")
+			_, err := testwriter.Mark(b.Context(), stores, c.refInServer(id), operation, "test_event_v0")
 			require.NoError(b, err)
 			committed[id] = time.Now()
 		}
@@ -139,13 +139,13 @@ func (c *customer) addGoalsToServer(count int) (ids []string) {
 	return append(ids, "shop")
 }
 
-func (c *customer) refInServer(goal string) side.Ref {
-	return side.Ref{
+func (c *customer) refInServer(goal string) driver.Ref {
+	return driver.Ref{
 		Kind:   authority.KindPostgreSQL,
 		Goal:   goal,
 		Server: c.db.Cluster.Cluster.URL(c.db.Name, pgtest.Admin),
 		Tenant: "shop",
-		Access: side.AccessWrite,
+		Access: driver.AccessWrite,
 	}
 }
 

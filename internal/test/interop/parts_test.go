@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/internal/loopx/parts"
-	"github.com/loopx-project/loopx-migrate/internal/loopx/registry"
-	"github.com/loopx-project/loopx-migrate/internal/recovery/backup"
+	"github.com/loopx-project/loopx-migrate/internal/format/parts"
+	"github.com/loopx-project/loopx-migrate/internal/format/registry"
+	"github.com/loopx-project/loopx-migrate/internal/goal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 

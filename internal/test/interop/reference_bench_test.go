@@ -18,12 +18,12 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/stores/downtime"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/downtime"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/perf"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // referenceMove is one move of a tour. Each begins where the previous one has ended.
@@ -171,7 +171,7 @@ func (g *referenceGoal) measureTour(tour []referenceMove, commits int, isLate bo
 
 // measurePass returns the processor time of one SHA-256 over as many states as the history has.
 func (g *referenceGoal) measurePass(kind authority.Kind) time.Duration {
-	head, err := side.Query(g.T.Context(), store.Opener{}, g.ref(kind), side.History.Load)
+	head, err := storeops.Query(g.T.Context(), stores.Opener{}, g.ref(kind), authority.History.Load)
 	clitest.Must(g.T, err)
 	runtime.GC()
 	g.T.Logf("one state: %+v", downtime.MeasureState(head.Projection))

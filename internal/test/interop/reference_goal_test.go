@@ -14,11 +14,12 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // referenceGoal is a Goal of real size, whose owner has a private LoopX and a database. REFERENCE_TODOS and
@@ -106,10 +107,10 @@ func (g *referenceGoal) growIn(kind authority.Kind, commits int) {
 	g.setUp("project") // LoopX renders the state file after each commit
 }
 
-func (g *referenceGoal) ref(kind authority.Kind) side.Ref {
+func (g *referenceGoal) ref(kind authority.Kind) driver.Ref {
 	place, err := authority.NewPlace(filepath.Join(g.Bakery.Dir, "runtime"), "bakery")
 	clitest.Must(g.T, err)
-	ref := (&side.Goal{Place: place}).Ref(kind, side.AccessWrite)
+	ref := (&storeops.Goal{Place: place}).Ref(kind, driver.AccessWrite)
 	if kind == authority.KindPostgreSQL {
 		ref.Server, ref.Tenant = g.db.DSN(pgtest.Admin), "acme"
 	}
@@ -119,14 +120,14 @@ func (g *referenceGoal) ref(kind authority.Kind) side.Ref {
 // commit appends generated commits to a store.
 func (g *referenceGoal) commit(kind authority.Kind, commits int) {
 	ctx := g.T.Context()
-	history, err := store.Remembering().Open(ctx, g.ref(kind))
+	history, err := stores.Remembering().Open(ctx, g.ref(kind))
 	clitest.Must(g.T, err)
 	defer history.Close()
 	head, err := history.Load(ctx)
 	clitest.Must(g.T, err)
 	at := authority.Applied{Cursor: head.Cursor, Revision: head.Revision}
 	steps := fixture.ReferenceSteps(head.Projection, int(head.Cursor), commits)
-	if journal, is := history.(side.Appender); is {
+	if journal, is := history.(driver.Appender); is {
 		_, err := journal.Append(ctx, at, func(yield func(authority.Transaction, error) bool) {
 			for s := range steps {
 				if !yield(authority.Transaction{OperationID: s.OperationID, Events: s.Events, Projection: s.Projection, Receipts: s.Receipts}, nil) {

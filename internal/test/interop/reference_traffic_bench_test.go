@@ -11,13 +11,13 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/perf"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // BenchmarkReferenceTraffic prints the room that the reference Goal takes in PostgreSQL, and the bytes that each kind
@@ -94,7 +94,7 @@ func (g *meteredGoal) measureTraffic(name, command string) {
 
 func (g *meteredGoal) measureCutover() {
 	source := g.ref(authority.KindSQLite)
-	head, err := side.Query(g.T.Context(), store.Opener{}, source, side.History.Load)
+	head, err := storeops.Query(g.T.Context(), stores.Opener{}, source, authority.History.Load)
 	clitest.Must(g.T, err)
 	file, err := os.Stat(source.Path)
 	clitest.Must(g.T, err)

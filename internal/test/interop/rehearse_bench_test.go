@@ -17,12 +17,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/perf"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/released"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // smallGoal is made by LoopX, in SQLite, with two agents and one Todo.
@@ -125,7 +125,7 @@ func measureRehearsalSpace(b *testing.B, folder string) {
 // repeatLastCommit lengthens the history of a Goal in SQLite.
 func (g goal) repeatLastCommit(length authority.Cursor) {
 	ctx := g.t.Context()
-	s, err := store.Opener{}.Open(ctx, side.Ref{Kind: authority.KindSQLite, Goal: goalID, Path: g.database(), Access: side.AccessWrite})
+	s, err := stores.Opener{}.Open(ctx, driver.Ref{Kind: authority.KindSQLite, Goal: goalID, Path: g.database(), Access: driver.AccessWrite})
 	clitest.Must(g.t, err)
 	head, err := s.Load(ctx)
 	clitest.Must(g.t, err)

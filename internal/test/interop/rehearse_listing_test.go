@@ -12,11 +12,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 )
 
 func TestRehearsalFindsValuesThatAllStoresListWrongly_Slow(t *testing.T) {
@@ -77,8 +78,8 @@ func TestSoundReleasesListUntidyValuesAsTheyStoreThem_Slow(t *testing.T) {
 			d := newUntidyStore(t, release)
 			place, err := authority.NewPlace(d.runtime(), goalID)
 			require.NoError(t, err)
-			ref := (&side.Goal{Place: place}).Ref(authority.KindSQLite, side.AccessReadOnly)
-			now, err := side.Query(t.Context(), store.Opener{}, ref, side.History.Load)
+			ref := (&storeops.Goal{Place: place}).Ref(authority.KindSQLite, driver.AccessReadOnly)
+			now, err := storeops.Query(t.Context(), stores.Opener{}, ref, authority.History.Load)
 			require.NoError(t, err)
 			var reply loopx.Reply
 			require.NoError(t, json.Unmarshal([]byte(d.ask("todo", "list").OK(t).Stdout), &reply))

@@ -15,13 +15,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/head"
+	"github.com/loopx-project/loopx-migrate/internal/format/head"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/commandcheck"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // readHeadInSQLite returns the head of a Goal that a release has made, after moving it there if necessary.
@@ -36,8 +37,8 @@ func readHeadInSQLite(t *testing.T, release string) head.Head {
 	}
 	place, err := authority.NewPlace(d.runtime(), goalID)
 	require.NoError(t, err)
-	ref := (&side.Goal{Place: place}).Ref(authority.KindSQLite, side.AccessReadOnly)
-	now, err := side.Query(t.Context(), store.Opener{}, ref, side.History.Load)
+	ref := (&storeops.Goal{Place: place}).Ref(authority.KindSQLite, driver.AccessReadOnly)
+	now, err := storeops.Query(t.Context(), stores.Opener{}, ref, authority.History.Load)
 	require.NoError(t, err)
 	return head.Of(now.Projection)
 }
@@ -53,7 +54,7 @@ func listStrictChecks(t *testing.T, path string, kind authority.Kind, like head.
 	session.ShareImports()
 	prober, err := commandcheck.NewProber(t.Context(), commandcheck.ProbeCopy{
 		Dir:     clitest.TempDir(t),
-		Stores:  store.Opener{},
+		Stores:  stores.Opener{},
 		Session: session,
 		Release: found.Release,
 		Kind:    kind,

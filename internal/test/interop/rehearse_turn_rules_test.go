@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
 )
 
 // Faults in how `status` and `quota` read a store's Todos, which `todo list` does not share. Each is Python for the

@@ -120,7 +120,7 @@ func TestInteropExecKeepsTMPDIRShort(t *testing.T) {
 // TestInteropHookRefusesAChangedLoopX: without any one of the functions that it wraps, no shared store opens.
 func TestInteropHookRefusesAChangedLoopX(t *testing.T) {
 	t.Parallel()
-	hook, err := filepath.Abs("../../sharing/gateway/hook.cjs")
+	hook, err := filepath.Abs("../../loopx/gateway/hook.cjs")
 	clitest.Must(t, err)
 	files := map[string]string{
 		"coordination/local_authority_write.ts":   "withCanonicalWriter",

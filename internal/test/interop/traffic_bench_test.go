@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 

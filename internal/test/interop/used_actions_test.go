@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 var usedAgents = []string{"ana", "ben", "cy"}
@@ -302,7 +302,7 @@ func (u *usedGoal) dieInCommand() {
 	step := fmt.Sprint(1 + u.random.IntN(6))
 	python := filepath.Join(filepath.Dir(u.loopx), "python")
 	a := testHost(u.T).With(u.session().Env...).RunJSON(slices.Concat([]string{"env", "-C", u.Dir, python, "-c", killScript, step, u.loopx}, u.location().Args(words...))...)
-	u.record("loopx %s  # killed at step %s: %t", screen.Shell(words), step, a.Killed())
+	u.record("loopx %s  # killed at step %s: %t", cmdline.Shell(words), step, a.Killed())
 }
 
 // editStateFile ticks a box, or types a row, a subheading or a sentence above a row.

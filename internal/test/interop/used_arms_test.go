@@ -5,8 +5,8 @@ package interop
 import (
 	"github.com/stretchr/testify/assert"
 
+	"github.com/loopx-project/loopx-migrate/internal/format/notchecked"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/internal/verify/notchecked"
 )
 
 // rehearseThreeArms compares the Goal's store with Markdown and a journal, while it has the agents' untidy values.

@@ -15,9 +15,9 @@ import (
 	"testing"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // usedGoal is a Goal that real LoopX releases have worked on, by random commands that follow from a seed.
@@ -191,7 +191,7 @@ func (u *usedGoal) ask(words ...string) clitest.Result {
 	if a.Exit != 0 {
 		outcome = fmt.Sprintf("refused: %s %.140s", a.Reason(), a.Str("error"))
 	}
-	u.record("loopx %s  # %s", screen.Shell(words), outcome)
+	u.record("loopx %s  # %s", cmdline.Shell(words), outcome)
 	return a
 }
 

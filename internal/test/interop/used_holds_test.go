@@ -5,7 +5,7 @@ package interop
 import (
 	"strings"
 
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 

@@ -17,10 +17,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/evidence"
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
@@ -125,7 +125,7 @@ func (j *journey) travel() {
 
 // keepHome copies the home to where go test -artifacts keeps it.
 func (j *journey) keepHome(name string) {
-	j.Sh(screen.Shell([]string{"cp", "-a", j.Home, filepath.Join(j.T.ArtifactDir(), name)}))
+	j.Sh(cmdline.Shell([]string{"cp", "-a", j.Home, filepath.Join(j.T.ArtifactDir(), name)}))
 }
 
 // undoAfter runs a function on a copy of the home, and then puts the original back.
@@ -140,7 +140,7 @@ func (j *journey) undoAfter(try func()) {
 
 func (j *journey) migrate(words ...string) clitest.Result {
 	j.T.Helper()
-	j.record("loopx-migrate %s", screen.Shell(words))
+	j.record("loopx-migrate %s", cmdline.Shell(words))
 	return j.RunJSON(append([]string{"loopx-migrate", "--output=json", lockWait}, words...)...)
 }
 
@@ -165,7 +165,7 @@ func (j *journey) followPreview(words ...string) (execute []string) {
 		if !slices.Contains(next, words[0]) {
 			break
 		}
-		j.record("%s", screen.Shell(next))
+		j.record("%s", cmdline.Shell(next))
 		a = j.RunJSON(next...)
 	}
 	j.T.Fatalf("the printed commands do not lead to a plan for %s\n%s", words[0], a)

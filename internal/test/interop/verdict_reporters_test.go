@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
 )
 
@@ -125,7 +125,7 @@ func apiStatus(s *movedGoal) reading {
 	text, _ := json.Marshal(status.Health)
 	r := reading{answer: status.Health.Answer, text: string(text), coded: true}
 	if err := status.Health.Err(); err != nil {
-		r.exit = int(hold.AsRefusal(err).Kind)
+		r.exit = int(failure.AsRefusal(err).Kind)
 	}
 	if status.Idle && (r.exit != 0 || r.answer == "no") || r.answer == "no" && len(status.Next) == 0 {
 		s.t.Errorf("idle: %v, next steps: %v, with %s", status.Idle, status.Next, text)

@@ -12,10 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/clitest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 func TestGoalFollowsLoopXToAnOlderRelease(t *testing.T) {
@@ -97,12 +97,12 @@ func leaveDamagedServer(t *testing.T, format string, damage func(*lostServer)) {
 // commitPastSecondCheckpoint repeats the head, which is much faster than as many commands of LoopX.
 func (w *lostServer) commitPastSecondCheckpoint() {
 	t := w.t
-	server, err := store.Remembering().Open(t.Context(), side.Ref{
+	server, err := stores.Remembering().Open(t.Context(), driver.Ref{
 		Kind:   authority.KindPostgreSQL,
 		Goal:   goalID,
 		Server: w.server.Cluster.Cluster.URL(w.server.Name, pgtest.Admin),
 		Tenant: "acme",
-		Access: side.AccessWrite,
+		Access: driver.AccessWrite,
 	})
 	require.NoError(t, err)
 	defer server.Close()

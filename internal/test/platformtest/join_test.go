@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
-	"github.com/loopx-project/loopx-migrate/store"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
 )
 
 // TestPlatformJoin: this system joins a Goal and works on it under exec. The service runs in this
@@ -28,7 +28,7 @@ func TestPlatformJoin(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	served := make(chan error)
 	go func() {
-		served <- gateway.ServeTLS(ctx, listener, certificate, gateway.Config{Stores: store.Opener{}, Root: desk.path("runtime")})
+		served <- gateway.ServeTLS(ctx, listener, certificate, gateway.Config{Stores: stores.Opener{}, Root: desk.path("runtime")})
 	}()
 	defer func() { cancel(); require.NoError(t, <-served) }()
 	invitation, _ := desk.expect(desk.run("invite", "laptop", "--address", listener.Addr().String(), "--agent", "ben"), 0).Facts["invitation"].(string)

@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // Without /proc/locks the program takes the path that it takes on macOS.
@@ -45,7 +45,7 @@ func runInTerminal(g goal, argv []string) (terminal *os.File, hangUp func()) {
 	terminal = os.NewFile(uintptr(master), "terminal")
 	require.NoError(g.T, terminal.SetDeadline(time.Now().Add(2*time.Minute)))
 	argv = slices.DeleteFunc(argv, func(word string) bool { return word == "--output=json" })
-	_, err = terminal.WriteString(screen.Shell(argv) + "; echo status=$?\n")
+	_, err = terminal.WriteString(cmdline.Shell(argv) + "; echo status=$?\n")
 	require.NoError(g.T, err)
 	return terminal, func() {
 		require.NoError(g.T, terminal.Close())

@@ -8,21 +8,21 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/writer"
+	"github.com/loopx-project/loopx-migrate/internal/goal/testwriter"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 )
 
 // Agent commits as LoopX does, and records which operations were acknowledged.
 type Agent struct {
-	writer.Writer
-	Server       side.Ref // set if the Goal is on a server
+	testwriter.Writer
+	Server       driver.Ref // set if the Goal is on a server
 	tries        int
 	Acknowledged []string
 }
 
 // NewAgent returns an agent that hardly waits for locks.
 func (r *Rig) NewAgent() *Agent {
-	return &Agent{Writer: writer.Writer{Place: r.Flow.Place, Stores: r.Flow.Stores, LockWait: time.Millisecond}}
+	return &Agent{Writer: testwriter.Writer{Place: r.Flow.Place, Stores: r.Flow.Stores, LockWait: time.Millisecond}}
 }
 
 // TryCommit attempts one commit, which a fence or a lock may refuse.
@@ -30,7 +30,7 @@ func (a *Agent) TryCommit() (err error) {
 	a.tries++
 	id := fmt.Sprint("agent-", a.tries)
 	if a.Server.Tenant != "" {
-		_, err = writer.Mark(context.Background(), a.Stores, a.Server, id, "case_event_v0")
+		_, err = testwriter.Mark(context.Background(), a.Stores, a.Server, id, "case_event_v0")
 	} else {
 		_, err = a.Write(context.Background(), id)
 	}
@@ -47,7 +47,7 @@ func (r *Rig) CommitBeforeEveryOpen() (_ *Agent, stop func()) {
 	a := r.NewAgent()
 
 	var mu sync.Mutex // a comparison opens its stores concurrently
-	return a, r.BeforeEachOpen(func(side.Ref) error {
+	return a, r.BeforeEachOpen(func(driver.Ref) error {
 		mu.Lock()
 		defer mu.Unlock()
 		if assert.Less(r.T, a.tries, maxTries, "the command keeps rereading the growing store") {

@@ -9,11 +9,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // RequireAuthority checks that the store of that kind is the authority, and that nothing blocks it.
@@ -37,7 +37,7 @@ func (r *Rig) RequireJournalSelected() {
 	require.Equal(r.T, authority.KindFile, selected.Provider, "the wrong kind of store is selected")
 	require.Equal(r.T, identity, string(selected.StoreIdentity), "another journal is selected")
 
-	journal := r.OpenStore(authority.KindFile, side.AccessReadOnly)
+	journal := r.OpenStore(authority.KindFile, driver.AccessReadOnly)
 	defer journal.Close()
 	lineage, err := journal.Audit(r.Context(), nil, nil)
 	require.NoError(r.T, err, "the journal does not verify")
@@ -51,19 +51,19 @@ func (r *Rig) RequireSelectorState(want fence.SelectorState) {
 }
 
 // RequireRefusal runs a command, and checks that it is refused with that kind and reason.
-func (r *Rig) RequireRefusal(request cutover.Request, kind hold.Kind, reason string) *hold.Refusal {
+func (r *Rig) RequireRefusal(request request.Request, kind failure.Kind, reason string) *failure.Refusal {
 	r.Helper()
 	_, err := r.TryRun(request)
 
 	require.Error(r.T, err, "%s was not refused with %s", request.Command, reason)
-	refusal := hold.AsRefusal(err)
+	refusal := failure.AsRefusal(err)
 	require.Equal(r.T, reason, refusal.Reason, "%s was refused for the wrong reason: %v", request.Command, err)
 	require.Equal(r.T, kind, refusal.Kind, "%s has the wrong exit status: %v", request.Command, err)
 	return refusal
 }
 
 // RequireRefusalWithoutChange also checks that the refused command leaves the runtime root as it was.
-func (r *Rig) RequireRefusalWithoutChange(request cutover.Request, kind hold.Kind, reason string) *hold.Refusal {
+func (r *Rig) RequireRefusalWithoutChange(request request.Request, kind failure.Kind, reason string) *failure.Refusal {
 	r.Helper()
 	before := r.HashRoot()
 	refusal := r.RequireRefusal(request, kind, reason)
@@ -72,14 +72,14 @@ func (r *Rig) RequireRefusalWithoutChange(request cutover.Request, kind hold.Kin
 }
 
 // RequireOutcome sends a request as it is, and checks the status of a success or the reason of a refusal.
-func (r *Rig) RequireOutcome(request cutover.Request, kind hold.Kind, want string) {
+func (r *Rig) RequireOutcome(request request.Request, kind failure.Kind, want string) {
 	r.Helper()
 	result, err := r.Flow.Run(r.Context(), request)
 
 	got := result.Status
-	gotKind := hold.KindDone
+	gotKind := failure.KindDone
 	if err != nil {
-		refusal := hold.AsRefusal(err)
+		refusal := failure.AsRefusal(err)
 		got = refusal.Reason
 		gotKind = refusal.Kind
 	}
@@ -105,7 +105,7 @@ func (r *Rig) readFixtureAnswers(name string) fixture.GoalAnswers {
 // RequireFixtureReceipts checks that a store returns the same receipt as LoopX for each of a fixture's operations.
 func (r *Rig) RequireFixtureReceipts(kind authority.Kind, fixtureName string) {
 	r.Helper()
-	store := r.OpenStore(kind, side.AccessReadOnly)
+	store := r.OpenStore(kind, driver.AccessReadOnly)
 	defer store.Close()
 	view, err := store.View(r.Context())
 	require.NoError(r.T, err)
@@ -123,7 +123,7 @@ func (r *Rig) RequireFixtureReceipts(kind authority.Kind, fixtureName string) {
 // RequireFixtureRevisions checks that the journal's first commits have the revisions that LoopX gave them.
 func (r *Rig) RequireFixtureRevisions(name string) {
 	r.Helper()
-	journal := r.OpenStore(authority.KindFile, side.AccessReadOnly)
+	journal := r.OpenStore(authority.KindFile, driver.AccessReadOnly)
 	defer journal.Close()
 	page, err := journal.Scan(r.Context(), 0, r.Rows)
 	require.NoError(r.T, err)
@@ -139,7 +139,7 @@ func (r *Rig) RequireReceipt(kind authority.Kind, operation string) {
 	r.Helper()
 	r.RequireAuthority(kind)
 
-	store := r.OpenStore(kind, side.AccessReadOnly)
+	store := r.OpenStore(kind, driver.AccessReadOnly)
 	_, err := store.Receipt(r.Context(), operation)
 	require.NoError(r.T, store.Close())
 	require.NoError(r.T, err, "no receipt for %s", operation)
@@ -148,7 +148,7 @@ func (r *Rig) RequireReceipt(kind authority.Kind, operation string) {
 // RequireOperationsAfterFixture checks that exactly these operations, in order, follow the fixture's commits.
 func (r *Rig) RequireOperationsAfterFixture(kind authority.Kind, applied []string) {
 	r.Helper()
-	store := r.OpenStore(kind, side.AccessReadOnly)
+	store := r.OpenStore(kind, driver.AccessReadOnly)
 	defer store.Close()
 	view, err := store.View(r.Context())
 	require.NoError(r.T, err)
@@ -178,12 +178,12 @@ func (r *Rig) AssertOnlyWritableStoreHas(committed []string) {
 	require.NoError(r.T, err)
 	kind := observed.Authority().Kind
 
-	stored := r.AuditOperations(kind, side.AccessReadOnly)
+	stored := r.AuditOperations(kind, driver.AccessReadOnly)
 	assert.Subset(r.T, stored, committed, "the %s store lacks acknowledged commits", kind)
 	r.AppendCommits(kind, "after", 1)
 
 	if kind != authority.KindPostgreSQL {
-		server := r.OpenStore(authority.KindPostgreSQL, side.AccessWrite)
+		server := r.OpenStore(authority.KindPostgreSQL, driver.AccessWrite)
 		defer server.Close()
 		assert.Error(r.T, r.TryCommitSameHead(server, "second"), "the %s store and the server both accept writes", kind)
 	}

@@ -10,15 +10,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/beside"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/position"
-	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/internal/engine/adopt"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/status/health"
+	"github.com/loopx-project/loopx-migrate/internal/status/states"
 )
 
 // Run previews a command and executes it, as an operator does.
-func (r *Rig) Run(request cutover.Request) cutover.Result {
+func (r *Rig) Run(request request.Request) cutover.Result {
 	r.Helper()
 	result, err := r.TryRun(request)
 	if err != nil {
@@ -30,7 +32,7 @@ func (r *Rig) Run(request cutover.Request) cutover.Result {
 
 // TryRun previews a command under a new operation id, checks that the preview changed no file, and
 // executes the request that the preview prints.
-func (r *Rig) TryRun(request cutover.Request) (cutover.Result, error) {
+func (r *Rig) TryRun(request request.Request) (cutover.Result, error) {
 	r.Helper()
 	r.Ops++
 	request.OperationID = fmt.Sprintf("op-%d", r.Ops)
@@ -45,7 +47,7 @@ func (r *Rig) TryRun(request cutover.Request) (cutover.Result, error) {
 }
 
 // TryExecute executes a command with the given operation id and plan digest, without a preview.
-func (r *Rig) TryExecute(request cutover.Request, operation, plan string) (cutover.Result, error) {
+func (r *Rig) TryExecute(request request.Request, operation, plan string) (cutover.Result, error) {
 	request.OperationID = operation
 	request.PlanDigest = plan
 	request.Execute = true
@@ -53,24 +55,24 @@ func (r *Rig) TryExecute(request cutover.Request, operation, plan string) (cutov
 }
 
 // TryDispatch passes a request to the function that implements its command.
-func (r *Rig) TryDispatch(request cutover.Request) (cutover.Result, error) {
-	switch request.Command {
-	case cutover.CommandResume:
-		return r.Flow.Resume(r.Context(), request)
-	case cutover.CommandGrant, cutover.CommandRevoke:
-		return beside.ChangeGrants(r.Context(), r.Flow, request)
-	case cutover.CommandUpgradeHead, cutover.CommandRebind:
-		return beside.ChangeHead(r.Context(), r.Flow, request)
-	case cutover.CommandAdopt:
-		return beside.Adopt(r.Context(), r.Flow, request)
+func (r *Rig) TryDispatch(req request.Request) (cutover.Result, error) {
+	switch req.Command {
+	case request.CommandResume:
+		return r.Flow.Resume(r.Context(), req)
+	case request.CommandGrant, request.CommandRevoke:
+		return r.Flow.ChangeGrants(r.Context(), req)
+	case request.CommandUpgradeHead, request.CommandRebind:
+		return r.Flow.ChangeHead(r.Context(), req)
+	case request.CommandAdopt:
+		return adopt.Run(r.Context(), r.Flow, req)
 	default:
-		return r.Flow.Run(r.Context(), request)
+		return r.Flow.Run(r.Context(), req)
 	}
 }
 
 // TryRunAcceptingHolds runs a command. If it is refused, it accepts the plan's holds, runs it again, and
 // returns their codes.
-func (r *Rig) TryRunAcceptingHolds(request cutover.Request) (codes []string, err error) {
+func (r *Rig) TryRunAcceptingHolds(request request.Request) (codes []string, err error) {
 	r.Helper()
 	request.Accept = nil
 	preview, err := r.TryRun(request)
@@ -85,7 +87,7 @@ func (r *Rig) TryRunAcceptingHolds(request cutover.Request) (codes []string, err
 }
 
 // PreviewRequest returns the request that a command's preview prints.
-func (r *Rig) PreviewRequest(request cutover.Request, operation string) cutover.Request {
+func (r *Rig) PreviewRequest(request request.Request, operation string) request.Request {
 	r.Helper()
 	request.OperationID = operation
 	preview, err := r.TryDispatch(request)
@@ -94,7 +96,7 @@ func (r *Rig) PreviewRequest(request cutover.Request, operation string) cutover.
 }
 
 // PreviewDigest returns the digest of a command's plan, even if the command would be refused.
-func (r *Rig) PreviewDigest(request cutover.Request, operation string) string {
+func (r *Rig) PreviewDigest(request request.Request, operation string) string {
 	r.Helper()
 	request.OperationID = operation
 	preview, err := r.TryDispatch(request)
@@ -104,10 +106,10 @@ func (r *Rig) PreviewDigest(request cutover.Request, operation string) string {
 
 // PreviewAdoption returns the request that executes adopt with its holds accepted, and their codes
 // separated by spaces. Unlike TryRun, it allows agents to write during the preview.
-func (r *Rig) PreviewAdoption() (execute cutover.Request, holds string) {
+func (r *Rig) PreviewAdoption() (execute request.Request, holds string) {
 	r.Helper()
 	r.Ops++
-	request := cutover.Request{Command: cutover.CommandAdopt, OperationID: fmt.Sprint("adoption-", r.Ops)}
+	request := request.Request{Command: request.CommandAdopt, OperationID: fmt.Sprint("adoption-", r.Ops)}
 	preview, err := r.TryDispatch(request)
 	require.NotNil(r.T, preview.Plan, "the preview of adopt has no plan: %v", err)
 
@@ -118,7 +120,7 @@ func (r *Rig) PreviewAdoption() (execute cutover.Request, holds string) {
 // TryExportArchive previews and executes an export of the journal.
 func (r *Rig) TryExportArchive(path string) (cutover.Result, error) {
 	journal := r.StoreRef(authority.KindFile)
-	request := cutover.Request{Command: "export", OperationID: "export"}
+	request := request.Request{Command: "export", OperationID: "export"}
 	preview, err := r.Flow.ExportArchive(r.Context(), request, journal, path)
 	if err != nil {
 		return preview, err
@@ -129,16 +131,16 @@ func (r *Rig) TryExportArchive(path string) (cutover.Result, error) {
 // RunThroughCompare leaves the Goal frozen, with a candidate that is ready for promotion.
 func (r *Rig) RunThroughCompare(to authority.Kind) {
 	r.Helper()
-	r.Run(cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: to}})
-	r.Run(cutover.Request{Command: cutover.CommandImport})
-	r.Run(cutover.Request{Command: cutover.CommandCompare})
+	r.Run(request.Request{Command: request.CommandFreeze, To: request.Target{Kind: to}})
+	r.Run(request.Request{Command: request.CommandImport})
+	r.Run(request.Request{Command: request.CommandCompare})
 }
 
 // MigrateToSQLite migrates the Goal with the stepwise commands.
 func (r *Rig) MigrateToSQLite() {
 	r.Helper()
 	r.RunThroughCompare(authority.KindSQLite)
-	r.Run(cutover.Request{Command: cutover.CommandPromote})
+	r.Run(request.Request{Command: request.CommandPromote})
 	r.RequireAuthority(authority.KindSQLite)
 }
 
@@ -146,22 +148,22 @@ func (r *Rig) MigrateToSQLite() {
 func (r *Rig) MigrateToJournal() {
 	r.Helper()
 	r.RunThroughCompare(authority.KindFile)
-	r.Run(cutover.Request{Command: cutover.CommandPromote})
+	r.Run(request.Request{Command: request.CommandPromote})
 	r.RequireJournalSelected()
 }
 
 // RunStatus reads the status and records the newest commit as seen, as the status command does.
-func (r *Rig) RunStatus() cutover.Status {
+func (r *Rig) RunStatus() health.Status {
 	r.Helper()
 	status := r.PeekAtStatus()
 	if newest := status.Position.Newest(); newest.Cursor != 0 {
-		_ = side.SaveLastSeen(r.Context(), r.Flow.Goal(), newest) // there may be no migration folder
+		_ = storeops.SaveLastSeen(r.Context(), r.Flow.Goal(), newest) // there may be no migration folder
 	}
 	return status
 }
 
 // ReadHealth returns the health from [Rig.PeekAtStatus].
-func (r *Rig) ReadHealth() cutover.Health {
+func (r *Rig) ReadHealth() health.Health {
 	r.Helper()
 	return r.PeekAtStatus().Health
 }
@@ -169,7 +171,7 @@ func (r *Rig) ReadHealth() cutover.Health {
 // FormatNextSteps joins next steps with semicolons. Each has this form, without the parts that are empty:
 //
 //	[PREREQUISITE] COMMAND to KIND of KIND without record accept HOLD:RECORD -> AUTHORITY
-func FormatNextSteps(steps []position.NextStep) string {
+func FormatNextSteps(steps []states.NextStep) string {
 	var texts []string
 	for _, step := range steps {
 		text := step.Do.Command
@@ -203,10 +205,10 @@ type commandEnd struct{ Command, After string }
 // CommandEnds lists the commands that run migration steps. The first four follow one another; the last two
 // run all steps.
 var CommandEnds = []commandEnd{
-	{Command: cutover.CommandFreeze, After: cutover.StepRecordLastCommit},
-	{Command: cutover.CommandImport, After: cutover.StepCopyRemainder},
-	{Command: cutover.CommandCompare, After: cutover.StepCompareStores},
-	{Command: cutover.CommandPromote, After: cutover.StepVerifyAndFinish},
-	{Command: cutover.CommandCutover, After: cutover.StepVerifyAndFinish},
-	{Command: cutover.CommandRollback, After: cutover.StepVerifyAndFinish},
+	{Command: request.CommandFreeze, After: cutover.StepRecordLastCommit},
+	{Command: request.CommandImport, After: cutover.StepCopyRemainder},
+	{Command: request.CommandCompare, After: cutover.StepCompareStores},
+	{Command: request.CommandPromote, After: cutover.StepVerifyAndFinish},
+	{Command: request.CommandCutover, After: cutover.StepVerifyAndFinish},
+	{Command: request.CommandRollback, After: cutover.StepVerifyAndFinish},
 }

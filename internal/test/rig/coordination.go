@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // ClaimedHeadV0 returns a coordination head of schema v0 with three Todos, two of which are claimed.
@@ -93,7 +93,7 @@ func NewWithHead(t *testing.T, head map[string]any) *Rig {
 	r := New(t, "goal-file-v1")
 	require.NoError(t, os.Remove(r.Flow.Place.Journal()))
 
-	journal := r.OpenStore(authority.KindFile, side.AccessCreate)
+	journal := r.OpenStore(authority.KindFile, driver.AccessCreate)
 	_, err := journal.Commit(t.Context(), PlainCommitRequest(authority.Head{Projection: fixture.Canonical(head)}, "seed"))
 	require.NoError(t, err)
 	require.NoError(t, journal.Close())

@@ -13,8 +13,9 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/progress"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // Hooks let a test act at a chosen point of a running command, without depending on timing. They wrap
@@ -59,15 +60,15 @@ func (r *Rig) IsInPhase(phase manifest.Phase) func() bool {
 func (r *Rig) IsFrozen() bool { return fence.ReadSelector(r.Flow.Place).State == fence.SelectorFrozen }
 
 // BeforeEachOpen calls do before each store is opened. An error from do fails that Open. stop removes the hook.
-func (r *Rig) BeforeEachOpen(do func(side.Ref) error) (stop func()) {
+func (r *Rig) BeforeEachOpen(do func(driver.Ref) error) (stop func()) {
 	stores := r.Flow.Stores
 	r.Flow.Stores = openHookStores{stores, do}
 	return func() { r.Flow.Stores = stores }
 }
 
 // InterruptAtOpen fails each Open of one store with one kind of access, as if the command were interrupted there.
-func (r *Rig) InterruptAtOpen(path string, access side.Access) (stop func()) {
-	return r.BeforeEachOpen(func(ref side.Ref) error {
+func (r *Rig) InterruptAtOpen(path string, access driver.Access) (stop func()) {
+	return r.BeforeEachOpen(func(ref driver.Ref) error {
 		if ref.Path == path && ref.Access == access {
 			return context.Canceled
 		}
@@ -76,10 +77,10 @@ func (r *Rig) InterruptAtOpen(path string, access side.Access) (stop func()) {
 }
 
 // BeforeFirstOpen calls do before a matching store is first opened. The test fails if none is.
-func (r *Rig) BeforeFirstOpen(matches func(side.Ref) bool, do func()) {
+func (r *Rig) BeforeFirstOpen(matches func(driver.Ref) bool, do func()) {
 	var mu sync.Mutex // a comparison opens its stores concurrently
 	called := false
-	r.BeforeEachOpen(func(ref side.Ref) error {
+	r.BeforeEachOpen(func(ref driver.Ref) error {
 		mu.Lock()
 		isFirst := !called && matches(ref)
 		called = called || isFirst
@@ -96,19 +97,19 @@ func (r *Rig) BeforeFirstOpen(matches func(side.Ref) bool, do func()) {
 // verified.
 func (r *Rig) AfterPublication(kind authority.Kind, do func()) {
 	wasFrozen := false
-	r.BeforeFirstOpen(func(ref side.Ref) bool {
+	r.BeforeFirstOpen(func(ref driver.Ref) bool {
 		if r.IsFrozen() {
 			wasFrozen = true
 			return false
 		}
-		return wasFrozen && ref.Kind == kind && ref.Access != side.AccessWrite
+		return wasFrozen && ref.Kind == kind && ref.Access != driver.AccessWrite
 	}, do)
 }
 
 // AfterPrecopy calls do once, when a rollback has written its export and has not yet frozen the Goal.
 func (r *Rig) AfterPrecopy(do func()) (called func() bool) {
 	folder := filepath.Join(r.Flow.Folder.Staging(r.ReadManifest().MigrationID), "export")
-	return r.duringFirstVerification(func(side.Progress) bool {
+	return r.duringFirstVerification(func(progress.Report) bool {
 		exports, err := os.ReadDir(folder)
 		return err == nil && len(exports) > 0 && !r.IsFrozen()
 	}, do)
@@ -117,7 +118,7 @@ func (r *Rig) AfterPrecopy(do func()) (called func() bool) {
 // BeforeJournalReread calls do once, when a rollback verifies the journal that it has moved back into
 // place. The selector's state chooses between the verifications before and after publication.
 func (r *Rig) BeforeJournalReread(state fence.SelectorState, do func()) (called func() bool) {
-	return r.duringFirstVerification(func(progress side.Progress) bool {
+	return r.duringFirstVerification(func(progress progress.Report) bool {
 		if _, err := os.Stat(r.Flow.Place.Journal()); err != nil {
 			return false
 		}
@@ -126,9 +127,9 @@ func (r *Rig) BeforeJournalReread(state fence.SelectorState, do func()) (called 
 }
 
 // duringFirstVerification calls do once, when a matching verification reports progress.
-func (r *Rig) duringFirstVerification(matches func(side.Progress) bool, do func()) (called func() bool) {
+func (r *Rig) duringFirstVerification(matches func(progress.Report) bool, do func()) (called func() bool) {
 	var done atomic.Bool
-	r.Flow.Watch = func(progress side.Progress) {
+	r.Flow.Watch = func(progress progress.Report) {
 		if progress.Act == "verify" && matches(progress) && done.CompareAndSwap(false, true) {
 			do()
 		}
@@ -149,11 +150,11 @@ func (r *Rig) BeforeExportOpen(use ExportUse, nth int, do func(path string) erro
 	path := filepath.Join(staging, "export", filepath.Base(r.Flow.Place.Journal()))
 	opened := 0
 
-	removeHook := r.BeforeEachOpen(func(ref side.Ref) error {
+	removeHook := r.BeforeEachOpen(func(ref driver.Ref) error {
 		if filepath.Base(filepath.Dir(ref.Path)) != "export" {
 			return nil
 		}
-		if (ExportUse{Writing: ref.Access == side.AccessWrite, Fenced: r.IsFrozen()}) != use {
+		if (ExportUse{Writing: ref.Access == driver.AccessWrite, Fenced: r.IsFrozen()}) != use {
 			return nil
 		}
 		opened++
@@ -171,11 +172,11 @@ func (r *Rig) BeforeExportOpen(use ExportUse, nth int, do func(path string) erro
 
 // openHookStores calls do before each store is opened, and returns its error instead of the store.
 type openHookStores struct {
-	side.Drivers
-	do func(side.Ref) error
+	driver.Drivers
+	do func(driver.Ref) error
 }
 
-func (s openHookStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+func (s openHookStores) Open(ctx context.Context, ref driver.Ref) (authority.History, error) {
 	if err := s.do(ref); err != nil {
 		return nil, err
 	}
@@ -184,16 +185,16 @@ func (s openHookStores) Open(ctx context.Context, ref side.Ref) (side.History, e
 
 // useHookStores calls do before each store is opened or asked for its last commit.
 type useHookStores struct {
-	side.Drivers
+	driver.Drivers
 	do func()
 }
 
-func (s useHookStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+func (s useHookStores) Open(ctx context.Context, ref driver.Ref) (authority.History, error) {
 	s.do()
 	return s.Drivers.Open(ctx, ref)
 }
 
-func (s useHookStores) Glance(ctx context.Context, ref side.Ref) (authority.Glance, error) {
+func (s useHookStores) Glance(ctx context.Context, ref driver.Ref) (authority.Glance, error) {
 	s.do()
 	return s.Drivers.Glance(ctx, ref)
 }
@@ -201,14 +202,14 @@ func (s useHookStores) Glance(ctx context.Context, ref side.Ref) (authority.Glan
 // ViewHookStores calls write once, after a view of the journal is closed. A comparison has then finished
 // reading it.
 type ViewHookStores struct {
-	side.Drivers
+	driver.Drivers
 	Journal string
 	Write   func()
 	Done    *bool
 }
 
 // Open adds the hook to the journal, and to no other store.
-func (s ViewHookStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+func (s ViewHookStores) Open(ctx context.Context, ref driver.Ref) (authority.History, error) {
 	store, err := s.Drivers.Open(ctx, ref)
 	if err != nil || ref.Path != s.Journal {
 		return store, err
@@ -217,7 +218,7 @@ func (s ViewHookStores) Open(ctx context.Context, ref side.Ref) (side.History, e
 }
 
 type viewHookStore struct {
-	side.History
+	authority.History
 	hook ViewHookStores
 }
 

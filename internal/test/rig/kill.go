@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/system/lockfile"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
@@ -24,7 +24,7 @@ type KillSignal struct{}
 func (KillSignal) Probe(context.Context) (manifest.Probe, error) { panic(KillSignal{}) }
 
 // KillBehindFence runs a command, and kills it once it has fenced the old store.
-func (r *Rig) KillBehindFence(request cutover.Request) {
+func (r *Rig) KillBehindFence(request request.Request) {
 	r.Helper()
 	r.KillAtProbe(func() { r.Run(request) })
 }
@@ -39,7 +39,7 @@ func (r *Rig) KillAtProbe(command func()) {
 }
 
 // KillAsSoonAs runs a command, and kills it when ready is true.
-func (r *Rig) KillAsSoonAs(ready func() bool, request cutover.Request) {
+func (r *Rig) KillAsSoonAs(ready func() bool, request request.Request) {
 	r.Helper()
 	r.AsSoonAs(ready, func() { panic(KillSignal{}) })
 	r.RunUntilKilled(func() { r.Run(request) })

@@ -8,10 +8,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/authority/canonical"
-	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/canonical"
+	"github.com/loopx-project/loopx-migrate/internal/goal/history"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
-	"github.com/loopx-project/loopx-migrate/internal/records/history"
+	"github.com/loopx-project/loopx-migrate/internal/status/health"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
@@ -51,7 +51,7 @@ func (r *Rig) InstallRecordingLoopX(release, body string) (commands func() strin
 }
 
 // ReadListedHealth returns the health that a list of Goals shows, for which LoopX is not run.
-func (r *Rig) ReadListedHealth() cutover.Health {
+func (r *Rig) ReadListedHealth() health.Health {
 	r.Helper()
 	policy := r.Flow.LoopX.DryRuns
 	defer func() { r.Flow.LoopX.DryRuns = policy }()

@@ -12,14 +12,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/beside"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // MarkdownGoal is the id of a [MarkdownRig]'s Goal.
@@ -53,7 +52,7 @@ func NewMigratedMarkdown(t *testing.T) *MarkdownRig {
 	r := NewMarkdown(t)
 	r.MigrateToSQLite()
 
-	store := r.OpenSQLite(side.AccessWrite)
+	store := r.OpenSQLite(driver.AccessWrite)
 	r.CommitTodoChanges(store, "later", 2)
 	require.NoError(t, store.Close())
 	return r
@@ -117,7 +116,7 @@ func (r *MarkdownRig) RemoveFiles(paths ...string) {
 }
 
 // OpenSQLite opens the database at its default location.
-func (r *MarkdownRig) OpenSQLite(access side.Access) side.History {
+func (r *MarkdownRig) OpenSQLite(access driver.Access) authority.History {
 	r.Helper()
 	return r.OpenStore(authority.KindSQLite, access)
 }
@@ -126,13 +125,13 @@ func (r *MarkdownRig) OpenSQLite(access side.Access) side.History {
 func (r *MarkdownRig) MigrateToSQLite() {
 	r.Helper()
 	r.Run(FreezeMarkdown())
-	r.Run(cutover.Request{Command: cutover.CommandImport})
+	r.Run(request.Request{Command: request.CommandImport})
 
-	report := r.Run(cutover.Request{Command: cutover.CommandCompare}).Report
+	report := r.Run(request.Request{Command: request.CommandCompare}).Report
 	require.NotNil(r.T, report, "compare returned no report")
 	assert.Empty(r.T, report.Check(parity.CheckConsumers).Notes, "compare has notes about consumers")
 
-	r.Run(cutover.Request{Command: cutover.CommandPromote})
+	r.Run(request.Request{Command: request.CommandPromote})
 	r.RequireAuthority(authority.KindSQLite)
 }
 
@@ -157,16 +156,16 @@ func (r *MarkdownRig) FreezeAcceptingHolds() (accepted []string) {
 // FinishMigration takes a frozen Goal to SQLite, and returns its head there.
 func (r *MarkdownRig) FinishMigration() string {
 	r.Helper()
-	r.Run(cutover.Request{Command: cutover.CommandImport})
-	r.Run(cutover.Request{Command: cutover.CommandCompare})
-	r.Run(cutover.Request{Command: cutover.CommandPromote})
+	r.Run(request.Request{Command: request.CommandImport})
+	r.Run(request.Request{Command: request.CommandCompare})
+	r.Run(request.Request{Command: request.CommandPromote})
 	return string(r.ReadHead(authority.KindSQLite).Projection)
 }
 
 // PreviewProject previews the project command, and returns the request that executes its plan.
-func (r *MarkdownRig) PreviewProject() (cutover.Request, error) {
-	preview, err := beside.Project(r.Context(), r.Flow, cutover.Request{OperationID: "show"})
-	return cutover.Request{OperationID: "show", Execute: true, PlanDigest: preview.PlanDigest}, err
+func (r *MarkdownRig) PreviewProject() (request.Request, error) {
+	preview, err := r.Flow.Project(r.Context(), request.Request{OperationID: "show"})
+	return request.Request{OperationID: "show", Execute: true, PlanDigest: preview.PlanDigest}, err
 }
 
 // RequireMarkdownAuthority checks that the Markdown files are unfenced and that no store was published.

@@ -8,12 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/beside"
-	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // Parts of the Goal of NewMarkdown.
@@ -34,14 +34,14 @@ const (
 const AgentRegionEnd = "<!-- loopx:todo-region-v0 role=agent end -->\n"
 
 // CutoverMarkdown requests a cutover to SQLite, and confirms that the writers are stopped.
-func CutoverMarkdown() cutover.Request {
-	request := RequestToSQLite(cutover.CommandCutover)
+func CutoverMarkdown() request.Request {
+	request := RequestToSQLite(request.CommandCutover)
 	request.WritersStopped = true
 	return request
 }
 
 // RollbackOfImportOnly is for a store without later commits, where no receipt can be lost.
-func RollbackOfImportOnly(goalID string) cutover.Request {
+func RollbackOfImportOnly(goalID string) request.Request {
 	request := RollbackRequest()
 	request.Accept = []manifest.Accepted{KnownHold("legacy_read_only_in_loopx_2_1", goalID)}
 	return request
@@ -65,14 +65,14 @@ func NewPromotedMarkdown(t *testing.T) *MarkdownRig {
 func (r *MarkdownRig) RunEach(commands ...string) {
 	r.Helper()
 	for _, command := range commands {
-		r.Run(cutover.Request{Command: command})
+		r.Run(request.Request{Command: command})
 	}
 }
 
 // ChangeTodos commits n changes to a store and returns its new head.
 func (r *MarkdownRig) ChangeTodos(kind authority.Kind, name string, n int) authority.Head {
 	r.Helper()
-	store := r.OpenStore(kind, side.AccessWrite)
+	store := r.OpenStore(kind, driver.AccessWrite)
 	r.CommitTodoChanges(store, name, n)
 	head, err := store.Load(r.Context())
 	require.NoError(r.T, err)
@@ -81,7 +81,7 @@ func (r *MarkdownRig) ChangeTodos(kind authority.Kind, name string, n int) autho
 }
 
 // CommitHeadChange commits one change of the head to a store.
-func (r *MarkdownRig) CommitHeadChange(store side.History, operation string, change func(DecodedHead)) {
+func (r *MarkdownRig) CommitHeadChange(store authority.History, operation string, change func(DecodedHead)) {
 	r.Helper()
 	current, err := store.Load(r.Context())
 	require.NoError(r.T, err)
@@ -101,7 +101,7 @@ func (r *MarkdownRig) CommitHeadChange(store side.History, operation string, cha
 // ListOperations returns the operation ids of a store in cursor order.
 func (r *MarkdownRig) ListOperations(kind authority.Kind) []string {
 	r.Helper()
-	store := r.OpenStore(kind, side.AccessReadOnly)
+	store := r.OpenStore(kind, driver.AccessReadOnly)
 	view, err := store.View(r.Context())
 	require.NoError(r.T, err)
 	operations, err := view.Operations(r.Context())
@@ -118,9 +118,9 @@ func (r *MarkdownRig) ReadStateFile() string {
 }
 
 // ReadSavedFiles decodes a copy of the Markdown files, given its path within the runtime root.
-func (r *MarkdownRig) ReadSavedFiles(where string) legacy.Kept {
+func (r *MarkdownRig) ReadSavedFiles(where string) markdown.Kept {
 	r.Helper()
-	saved, err := legacy.DecodeKept(r.ReadFile(filepath.Join(r.Flow.Place.Root(), filepath.FromSlash(where))))
+	saved, err := markdown.DecodeKept(r.ReadFile(filepath.Join(r.Flow.Place.Root(), filepath.FromSlash(where))))
 	require.NoError(r.T, err, "the saved copy is unreadable")
 	return saved
 }
@@ -148,7 +148,7 @@ func (r *MarkdownRig) TakeLease() {
 
 // FailTwoCutovers runs two cutovers that fail behind the fence. After each, it doubles a word of a
 // Todo, so that the next attempt cannot use what this one copied.
-func (r *MarkdownRig) FailTwoCutovers(request cutover.Request) {
+func (r *MarkdownRig) FailTwoCutovers(request request.Request) {
 	r.Helper()
 	working := r.Flow.Probes
 	r.Flow.Probes = newBrokenProber
@@ -164,12 +164,12 @@ func (r *MarkdownRig) FailTwoCutovers(request cutover.Request) {
 // RunProject previews and executes the project command, and returns both results.
 func (r *MarkdownRig) RunProject() (preview, result cutover.Result) {
 	r.Helper()
-	request := cutover.Request{OperationID: "show"}
-	preview, err := beside.Project(r.Context(), r.Flow, request)
+	request := request.Request{OperationID: "show"}
+	preview, err := r.Flow.Project(r.Context(), request)
 	require.NoError(r.T, err, "the preview of project failed")
 	request.Execute = true
 	request.PlanDigest = preview.PlanDigest
-	result, err = beside.Project(r.Context(), r.Flow, request)
+	result, err = r.Flow.Project(r.Context(), request)
 	require.NoError(r.T, err, "project failed")
 	return preview, result
 }
@@ -180,7 +180,7 @@ const UntidyTodoID = "todo_cb537be46f07"
 // CommitToSQLite commits a change of the head to the migrated Goal.
 func (r *MarkdownRig) CommitToSQLite(operation string, change func(DecodedHead)) {
 	r.Helper()
-	store := r.OpenSQLite(side.AccessWrite)
+	store := r.OpenSQLite(driver.AccessWrite)
 	defer store.Close()
 	r.CommitHeadChange(store, operation, func(h DecodedHead) {
 		change(h)
@@ -191,7 +191,7 @@ func (r *MarkdownRig) CommitToSQLite(operation string, change func(DecodedHead))
 // RequireNothingToProject checks that project finds the state file current.
 func (r *MarkdownRig) RequireNothingToProject() {
 	r.Helper()
-	preview, err := beside.Project(r.Context(), r.Flow, cutover.Request{OperationID: "show"})
+	preview, err := r.Flow.Project(r.Context(), request.Request{OperationID: "show"})
 	require.NoError(r.T, err)
 	require.Equal(r.T, "nothing_to_do", preview.Status, "the state file is not taken as current")
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -95,13 +95,13 @@ func AssertExportedCount(t *testing.T, want int, rollback cutover.Result) {
 // AssertErrorReason checks an error's reason code.
 func AssertErrorReason(t *testing.T, err error, reason string) {
 	t.Helper()
-	assert.Equal(t, reason, hold.AsRefusal(err).Reason, "wrong reason for the error: %v", err)
+	assert.Equal(t, reason, failure.AsRefusal(err).Reason, "wrong reason for the error: %v", err)
 }
 
 // AssertErrorKind checks an error's exit status.
-func AssertErrorKind(t *testing.T, err error, kind hold.Kind) {
+func AssertErrorKind(t *testing.T, err error, kind failure.Kind) {
 	t.Helper()
-	assert.Equal(t, kind, hold.AsRefusal(err).Kind, "wrong kind of error: %v", err)
+	assert.Equal(t, kind, failure.AsRefusal(err).Kind, "wrong kind of error: %v", err)
 }
 
 // MigrateStepwiseTo runs freeze, import, compare and promote. For PostgreSQL it first adds a server.

@@ -8,7 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/status/health"
+	"github.com/loopx-project/loopx-migrate/internal/status/states"
 )
 
 // NewTinyOnServer is a Goal of four commits that was migrated from a journal to PostgreSQL.
@@ -21,8 +23,8 @@ func NewTinyOnServer(t *testing.T) *Rig {
 }
 
 // PromoteWithoutRehearsal requests a promotion that accepts the lack of a rehearsal.
-func PromoteWithoutRehearsal() cutover.Request {
-	return cutover.Request{Command: cutover.CommandPromote, Accept: acceptMissingRehearsal()}
+func PromoteWithoutRehearsal() request.Request {
+	return request.Request{Command: request.CommandPromote, Accept: acceptMissingRehearsal()}
 }
 
 // MigrationFile returns the path of a file in the Goal's migration folder.
@@ -31,7 +33,7 @@ func (r *Rig) MigrationFile(name string) string {
 }
 
 // PeekAtStatus is RunStatus without remembering the head.
-func (r *Rig) PeekAtStatus() cutover.Status {
+func (r *Rig) PeekAtStatus() health.Status {
 	r.Helper()
 	status, err := r.Flow.Status(r.Context())
 	require.NoError(r.T, err)
@@ -39,9 +41,9 @@ func (r *Rig) PeekAtStatus() cutover.Status {
 }
 
 // RequireUnattendedStep returns the first printed command that needs no action by a person.
-func (r *Rig) RequireUnattendedStep(status cutover.Status) cutover.Request {
+func (r *Rig) RequireUnattendedStep(status health.Status) request.Request {
 	r.Helper()
-	i := slices.IndexFunc(status.Next, func(step cutover.NextStep) bool { return step.Need == "" })
+	i := slices.IndexFunc(status.Next, func(step states.NextStep) bool { return step.Need == "" })
 	require.NotEqual(r.T, -1, i, "every step needs a person: %s: %s",
 		status.Position.Describe(), FormatNextSteps(status.Next))
 	return status.Next[i].Do

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -13,46 +13,46 @@ import (
 const OtherPlanDigest = "sha256:0000000000000000000000000000000000000000000000000000000000000000"
 
 // RequestToSQLite requests a command with SQLite as its target.
-func RequestToSQLite(command string) cutover.Request {
-	return cutover.Request{Command: command, To: cutover.Target{Kind: authority.KindSQLite}}
+func RequestToSQLite(command string) request.Request {
+	return request.Request{Command: command, To: request.Target{Kind: authority.KindSQLite}}
 }
 
 // RequestToServer returns a request that targets the rig's server, and accepts the holds that this always has.
-func RequestToServer(r *Rig, command string) cutover.Request {
-	request := cutover.Request{
+func RequestToServer(r *Rig, command string) request.Request {
+	req := request.Request{
 		Command: command,
-		To:      cutover.Target{Kind: authority.KindPostgreSQL, Server: r.Flow.Server, Tenant: Tenant},
+		To:      request.Target{Kind: authority.KindPostgreSQL, Server: r.Flow.Server, Tenant: Tenant},
 		Accept:  []manifest.Accepted{acceptedByOps("needs_service_runtime", Tenant, "the service runtime is there")},
 	}
-	if command == cutover.CommandCutover {
-		request.Accept = append(request.Accept, acceptMissingRehearsal()...)
+	if command == request.CommandCutover {
+		req.Accept = append(req.Accept, acceptMissingRehearsal()...)
 	}
-	return request
+	return req
 }
 
 // FreezeToSQLite requests a freeze with SQLite as its target.
-func FreezeToSQLite() cutover.Request { return RequestToSQLite(cutover.CommandFreeze) }
+func FreezeToSQLite() request.Request { return RequestToSQLite(request.CommandFreeze) }
 
 // FreezeToFile requests a freeze with a journal as its target.
-func FreezeToFile() cutover.Request {
-	return cutover.Request{Command: cutover.CommandFreeze, To: cutover.Target{Kind: authority.KindFile}}
+func FreezeToFile() request.Request {
+	return request.Request{Command: request.CommandFreeze, To: request.Target{Kind: authority.KindFile}}
 }
 
 // FreezeMarkdown is [FreezeToSQLite], and confirms that the writers are stopped.
-func FreezeMarkdown() cutover.Request {
+func FreezeMarkdown() request.Request {
 	request := FreezeToSQLite()
 	request.WritersStopped = true
 	return request
 }
 
 // CutoverTo requests a cutover with a stall limit of one minute.
-func CutoverTo(kind authority.Kind) cutover.Request {
-	return cutover.Request{Command: cutover.CommandCutover, To: cutover.Target{Kind: kind}, MaxStall: time.Minute}
+func CutoverTo(kind authority.Kind) request.Request {
+	return request.Request{Command: request.CommandCutover, To: request.Target{Kind: kind}, MaxStall: time.Minute}
 }
 
 // CutoverAccepting returns a cutover to SQLite that accepts the holds with these codes.
-func CutoverAccepting(codes ...string) cutover.Request {
-	request := RequestToSQLite(cutover.CommandCutover)
+func CutoverAccepting(codes ...string) request.Request {
+	request := RequestToSQLite(request.CommandCutover)
 	for _, code := range codes {
 		request.Accept = append(request.Accept, acceptedByOps(code, "", "known"))
 	}
@@ -60,10 +60,10 @@ func CutoverAccepting(codes ...string) cutover.Request {
 }
 
 // RollbackRequest requests a rollback that accepts no hold.
-func RollbackRequest() cutover.Request { return cutover.Request{Command: cutover.CommandRollback} }
+func RollbackRequest() request.Request { return request.Request{Command: request.CommandRollback} }
 
 // RollbackToMarkdown returns a rollback that accepts the two holds of every rollback to Markdown, and more.
-func RollbackToMarkdown(more ...manifest.Accepted) cutover.Request {
+func RollbackToMarkdown(more ...manifest.Accepted) request.Request {
 	request := RollbackRequest()
 	request.Accept = []manifest.Accepted{
 		acceptedByOps("receipts_not_replayable", MarkdownGoal, "known"),
@@ -74,11 +74,11 @@ func RollbackToMarkdown(more ...manifest.Accepted) cutover.Request {
 }
 
 // RebindRequest requests that the head be bound to the authority.
-func RebindRequest() cutover.Request { return cutover.Request{Command: cutover.CommandRebind} }
+func RebindRequest() request.Request { return request.Request{Command: request.CommandRebind} }
 
 // UpgradeHeadRequest requests the upgrade of the head in this store.
-func UpgradeHeadRequest(store authority.Identity) cutover.Request {
-	return cutover.Request{Command: cutover.CommandUpgradeHead, Store: store}
+func UpgradeHeadRequest(store authority.Identity) request.Request {
+	return request.Request{Command: request.CommandUpgradeHead, Store: store}
 }
 
 // acceptMissingRehearsal allows a promotion to a server without a rehearsal.
@@ -87,7 +87,7 @@ func acceptMissingRehearsal() []manifest.Accepted {
 }
 
 // AddAcceptances makes a request accept the holds, and returns their codes.
-func AddAcceptances(request *cutover.Request, holds []hold.Hold, reason string) (codes []string) {
+func AddAcceptances(request *request.Request, holds []hold.Hold, reason string) (codes []string) {
 	for _, h := range holds {
 		request.Accept = append(request.Accept, acceptedByOps(h.Code, h.Record, reason))
 		codes = append(codes, h.Code)

@@ -20,11 +20,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/manifest"
-	"github.com/loopx-project/loopx-migrate/store"
 )
 
 // Goal is the id of a [Rig]'s Goal.
@@ -93,7 +93,7 @@ func (r *Rig) UseRoot(root string) {
 	place, err := authority.NewPlace(root, Goal)
 	require.NoError(r.T, err)
 
-	stores := store.Opener{Wait: 2 * time.Second}.Pooled() // the program pools its connections too
+	stores := stores.Opener{Wait: 2 * time.Second}.Pooled() // the program pools its connections too
 	r.Disconnect = stores.Close
 	r.Cleanup(stores.Close)
 

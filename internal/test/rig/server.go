@@ -10,11 +10,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/internal/pgtest"
-	"github.com/loopx-project/loopx-migrate/side"
-	"github.com/loopx-project/loopx-migrate/store"
-	"github.com/loopx-project/loopx-migrate/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+	"github.com/loopx-project/loopx-migrate/internal/store/pgstore"
+	"github.com/loopx-project/loopx-migrate/internal/test/pgtest"
 )
 
 // Tenant is the Goal's tenant in a server.
@@ -60,9 +60,9 @@ func (r *Rig) ExecSQL(statements ...string) {
 // RunThroughCompareOnServer leaves the Goal frozen, with a candidate on the server that is ready for promotion.
 func (r *Rig) RunThroughCompareOnServer() {
 	r.Helper()
-	r.Run(RequestToServer(r, cutover.CommandFreeze))
-	r.Run(cutover.Request{Command: cutover.CommandImport})
-	r.Run(cutover.Request{Command: cutover.CommandCompare})
+	r.Run(RequestToServer(r, request.CommandFreeze))
+	r.Run(request.Request{Command: request.CommandImport})
+	r.Run(request.Request{Command: request.CommandCompare})
 }
 
 // MigrateToServer migrates the Goal with the stepwise commands.
@@ -76,7 +76,7 @@ func (r *Rig) MigrateToServer() {
 // CutoverToServer migrates the Goal with one command.
 func (r *Rig) CutoverToServer() {
 	r.Helper()
-	r.Run(RequestToServer(r, cutover.CommandCutover))
+	r.Run(RequestToServer(r, request.CommandCutover))
 }
 
 // DamageServerRow overwrites a commit's receipts without firing the table's triggers, as a disk fault would.
@@ -100,7 +100,7 @@ func (r *Rig) DamageServerRow(cursor int) {
 // DescribeServer describes the Goal on the server: its fence, its owner and its last commit.
 func (r *Rig) DescribeServer() string {
 	r.Helper()
-	glance, err := r.Flow.Stores.Glance(r.Context(), r.DefaultRef(authority.KindPostgreSQL, side.AccessReadOnly))
+	glance, err := r.Flow.Stores.Glance(r.Context(), r.DefaultRef(authority.KindPostgreSQL, driver.AccessReadOnly))
 	require.NoError(r.T, err)
 	return fmt.Sprintf("%+v", glance)
 }
@@ -122,7 +122,7 @@ func (r *Rig) ReadServerLog() (lines []string) {
 // auditServer verifies the Goal on the server, and returns its identity, last cursor and history digest.
 func (r *Rig) auditServer() (authority.Identity, authority.Cursor, authority.Digest) {
 	r.Helper()
-	server := r.OpenStore(authority.KindPostgreSQL, side.AccessReadOnly)
+	server := r.OpenStore(authority.KindPostgreSQL, driver.AccessReadOnly)
 	lineage, err := server.Audit(r.Context(), nil, nil)
 	require.NoError(r.T, server.Close())
 	require.NoError(r.T, err, "the Goal on the server does not verify")
@@ -153,7 +153,7 @@ type RemoteRig struct {
 func NewRemote(t *testing.T) *RemoteRig {
 	t.Helper()
 	r := &RemoteRig{Rig: New(t, "goal-file-v1"), DB: pgtest.New(t)}
-	stores := store.Opener{}.Pooled()
+	stores := stores.Opener{}.Pooled()
 	t.Cleanup(stores.Close)
 	r.Flow.Stores = stores
 	r.SkipsRootHash = true

@@ -11,14 +11,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/side"
+	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 )
 
 // AnotherFileIdentity is well-formed, but belongs to no rig's journal.
 const AnotherFileIdentity = "file:ffffffffffffffffffffffffffffffff"
 
 // OpenStore opens the store of that kind where LoopX would look for it.
-func (r *Rig) OpenStore(kind authority.Kind, access side.Access) side.History {
+func (r *Rig) OpenStore(kind authority.Kind, access driver.Access) authority.History {
 	r.Helper()
 	store, err := r.Flow.Stores.Open(r.Context(), r.DefaultRef(kind, access))
 	require.NoError(r.T, err)
@@ -26,9 +27,9 @@ func (r *Rig) OpenStore(kind authority.Kind, access side.Access) side.History {
 }
 
 // DefaultRef locates a store without asking the code under test.
-func (r *Rig) DefaultRef(kind authority.Kind, access side.Access) side.Ref {
+func (r *Rig) DefaultRef(kind authority.Kind, access driver.Access) driver.Ref {
 	place := r.Flow.Place
-	ref := side.Ref{Kind: kind, Goal: place.GoalID(), Access: access}
+	ref := driver.Ref{Kind: kind, Goal: place.GoalID(), Access: access}
 	switch kind {
 	case authority.KindPostgreSQL:
 		ref.Server = r.Flow.Server
@@ -43,14 +44,14 @@ func (r *Rig) DefaultRef(kind authority.Kind, access side.Access) side.Ref {
 }
 
 // StoreRef returns the Flow's own read-only reference to a store.
-func (r *Rig) StoreRef(kind authority.Kind) side.Ref {
-	return r.Flow.Goal().Ref(kind, side.AccessReadOnly)
+func (r *Rig) StoreRef(kind authority.Kind) driver.Ref {
+	return r.Flow.Goal().Ref(kind, driver.AccessReadOnly)
 }
 
 // StagedRef returns a read-only reference to the candidate of the current migration.
-func (r *Rig) StagedRef() side.Ref {
+func (r *Rig) StagedRef() driver.Ref {
 	r.Helper()
-	ref, err := r.Flow.Goal().Endpoint(r.ReadManifest(), side.Target).Ref(side.Staged, side.AccessReadOnly)
+	ref, err := r.Flow.Goal().Endpoint(r.ReadManifest(), storeops.Target).Ref(storeops.Staged, driver.AccessReadOnly)
 	require.NoError(r.T, err)
 	return ref
 }
@@ -63,7 +64,7 @@ func (r *Rig) RetiredJournalPath() string {
 // ReadIdentity returns the identity of the Goal's store of this kind.
 func (r *Rig) ReadIdentity(kind authority.Kind) authority.Identity {
 	r.Helper()
-	store := r.OpenStore(kind, side.AccessReadOnly)
+	store := r.OpenStore(kind, driver.AccessReadOnly)
 	identity, err := store.Identity(r.Context())
 	require.NoError(r.T, store.Close())
 	require.NoError(r.T, err)
@@ -73,7 +74,7 @@ func (r *Rig) ReadIdentity(kind authority.Kind) authority.Identity {
 // ReadHead returns the head of the Goal's store of this kind.
 func (r *Rig) ReadHead(kind authority.Kind) authority.Head {
 	r.Helper()
-	store := r.OpenStore(kind, side.AccessReadOnly)
+	store := r.OpenStore(kind, driver.AccessReadOnly)
 	head, err := store.Load(r.Context())
 	require.NoError(r.T, store.Close())
 	require.NoError(r.T, err)
@@ -83,18 +84,18 @@ func (r *Rig) ReadHead(kind authority.Kind) authority.Head {
 // ListCommits verifies a store, and describes each commit in a form that is the same in every kind of store.
 func (r *Rig) ListCommits(kind authority.Kind) []string {
 	r.Helper()
-	return r.auditRows(kind, side.AccessReadOnly, func(row authority.Row) string {
+	return r.auditRows(kind, driver.AccessReadOnly, func(row authority.Row) string {
 		return fmt.Sprintf("%s %s %s %s", row.OperationID, row.Events, row.Receipts, row.StateDigest)
 	})
 }
 
 // AuditOperations verifies a store, and returns its operation ids.
-func (r *Rig) AuditOperations(kind authority.Kind, access side.Access) []string {
+func (r *Rig) AuditOperations(kind authority.Kind, access driver.Access) []string {
 	r.Helper()
 	return r.auditRows(kind, access, func(row authority.Row) string { return row.OperationID })
 }
 
-func (r *Rig) auditRows(kind authority.Kind, access side.Access, describe func(authority.Row) string) (rows []string) {
+func (r *Rig) auditRows(kind authority.Kind, access driver.Access, describe func(authority.Row) string) (rows []string) {
 	r.Helper()
 	store := r.OpenStore(kind, access)
 	_, err := store.Audit(r.Context(), nil, func(row authority.Row) error {
@@ -109,7 +110,7 @@ func (r *Rig) auditRows(kind authority.Kind, access side.Access, describe func(a
 // AppendCommits makes n small commits, with the operation ids name-0, name-1 and so on.
 func (r *Rig) AppendCommits(kind authority.Kind, name string, n int) {
 	r.Helper()
-	store := r.OpenStore(kind, side.AccessWrite)
+	store := r.OpenStore(kind, driver.AccessWrite)
 	defer func() { require.NoError(r.T, store.Close()) }()
 
 	for i := range n {
@@ -132,13 +133,13 @@ func (r *Rig) AppendCommits(kind authority.Kind, name string, n int) {
 // TryCommit attempts one commit directly on a store, without reading the selector.
 func (r *Rig) TryCommit(kind authority.Kind) error {
 	r.Helper()
-	store := r.OpenStore(kind, side.AccessWrite)
+	store := r.OpenStore(kind, driver.AccessWrite)
 	err := r.TryCommitSameHead(store, "try")
 	return errors.Join(err, store.Close())
 }
 
 // TryCommitSameHead attempts a commit that changes nothing in the head.
-func (r *Rig) TryCommitSameHead(store side.History, operation string) error {
+func (r *Rig) TryCommitSameHead(store authority.History, operation string) error {
 	head, err := store.Load(r.Context())
 	if err != nil {
 		return err
@@ -161,7 +162,7 @@ func PlainCommitRequest(head authority.Head, operation string) authority.CommitR
 // CommitIgnoringFence commits to the journal at any path, like a program that ignores fences and the selector.
 func (r *Rig) CommitIgnoringFence(path string) {
 	r.Helper()
-	ref := r.DefaultRef(authority.KindFile, side.AccessWrite)
+	ref := r.DefaultRef(authority.KindFile, driver.AccessWrite)
 	ref.Path = path
 	journal, err := r.Flow.Stores.Open(r.Context(), ref)
 	require.NoError(r.T, err)
@@ -179,7 +180,7 @@ func (r *Rig) CommitIgnoringFence(path string) {
 // CommitEditedHead commits the journal's head with the first occurrence of a text replaced.
 func (r *Rig) CommitEditedHead(operation, from, to string) {
 	r.Helper()
-	journal := r.OpenStore(authority.KindFile, side.AccessWrite)
+	journal := r.OpenStore(authority.KindFile, driver.AccessWrite)
 	defer journal.Close()
 	head, err := journal.Load(r.Context())
 	require.NoError(r.T, err)
@@ -201,10 +202,10 @@ func (r *Rig) CommitForeignBinding() {
 const DamagedRow = 6
 
 // DamageFunc is damagetest.Byte or damagetest.Rewrite.
-type DamageFunc func(testing.TB, side.Drivers, side.Ref, authority.Cursor) bool
+type DamageFunc func(testing.TB, driver.Drivers, driver.Ref, authority.Cursor) bool
 
 // DamageRow damages one commit of a store.
-func (r *Rig) DamageRow(damage DamageFunc, ref side.Ref, cursor int) {
+func (r *Rig) DamageRow(damage DamageFunc, ref driver.Ref, cursor int) {
 	r.Helper()
 	ok := damage(r.T, r.Flow.Stores, ref, authority.Cursor(cursor))
 	require.True(r.T, ok, "row %d of %s could not be damaged", cursor, ref.Path)
@@ -212,12 +213,12 @@ func (r *Rig) DamageRow(damage DamageFunc, ref side.Ref, cursor int) {
 
 // WrappingStores wraps each store that it opens.
 type WrappingStores struct {
-	side.Drivers
-	Wrap func(side.History) side.History
+	driver.Drivers
+	Wrap func(authority.History) authority.History
 }
 
 // Open passes the opened store through Wrap.
-func (s WrappingStores) Open(ctx context.Context, ref side.Ref) (side.History, error) {
+func (s WrappingStores) Open(ctx context.Context, ref driver.Ref) (authority.History, error) {
 	store, err := s.Drivers.Open(ctx, ref)
 	if err != nil {
 		return nil, err
@@ -229,7 +230,7 @@ func (s WrappingStores) Open(ctx context.Context, ref side.Ref) (side.History, e
 func (r *Rig) CommitJournalProjection(operation string, projection []byte) {
 	r.Helper()
 	revision := r.ReadHead(authority.KindFile).Revision
-	journal := r.OpenStore(authority.KindFile, side.AccessWrite)
+	journal := r.OpenStore(authority.KindFile, driver.AccessWrite)
 	_, err := journal.Commit(r.Context(), authority.CommitRequest{
 		Expected:    revision,
 		OperationID: operation,

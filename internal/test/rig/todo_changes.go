@@ -10,9 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/legacy"
-	"github.com/loopx-project/loopx-migrate/side"
 )
 
 // DecodedHead is a head as encoding/json decodes it.
@@ -82,7 +81,7 @@ func (h DecodedHead) ApplyChange(name string, i int) {
 }
 
 // CommitTodoChanges commits the first n changes of ApplyChange, with the operation ids name-0, name-1 and so on.
-func (r *MarkdownRig) CommitTodoChanges(store side.History, name string, n int) {
+func (r *MarkdownRig) CommitTodoChanges(store authority.History, name string, n int) {
 	r.Helper()
 	for i := range n {
 		current, err := store.Load(r.Context())
@@ -107,9 +106,9 @@ func (r *MarkdownRig) CommitTodoChanges(store side.History, name string, n int) 
 // head. Only a Todo's position in the file may differ.
 func (r *MarkdownRig) AssertMarkdownMatches(head authority.Canonical) {
 	r.Helper()
-	files, err := legacy.Load(r.Flow.Place, r.StatePath(), nil)
+	files, err := markdown.Load(r.Flow.Place, r.StatePath(), nil)
 	require.NoError(r.T, err)
-	projection, err := legacy.Inspect(files, r.Flow.Clock()).Projection()
+	projection, err := markdown.Inspect(files, r.Flow.Clock()).Projection()
 	require.NoError(r.T, err)
 
 	decodeWithoutPositions := func(text []byte) (decoded DecodedHead) {

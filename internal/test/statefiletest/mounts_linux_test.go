@@ -13,7 +13,7 @@ import (
 	"time"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
@@ -107,7 +107,7 @@ func TestFullDiskIsNamedWithItsFigures(t *testing.T) {
 			continue
 		}
 		failed++
-		if refusal := hold.AsRefusal(err); refusal.Reason != "no_space" || !figures.MatchString(refusal.Sentence) || strings.Contains(refusal.Error(), "COMMIT") {
+		if refusal := failure.AsRefusal(err); refusal.Reason != "no_space" || !figures.MatchString(refusal.Sentence) || strings.Contains(refusal.Error(), "COMMIT") {
 			t.Errorf("%d bytes free: %v", free, err)
 		}
 		b.check(os.Remove(filler))

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/loopx-project/loopx-migrate/view"
+	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 )
 
 func TestNotesOfOneKindTakeOneRow(t *testing.T) {
@@ -15,7 +15,7 @@ func TestNotesOfOneKindTakeOneRow(t *testing.T) {
 	b.SetState(t, strings.ReplaceAll(b.state(), "- [ ] [P1] Batch", "- [x] [P1] Batch"))
 	preview, err := b.goal.Run(t.Context(), request)
 	b.check(err)
-	short, details := fmt.Sprint(view.Plan(*preview.Plan, "", false)), fmt.Sprint(view.Plan(*preview.Plan, "", true))
+	short, details := fmt.Sprint(render.Plan(*preview.Plan, "", false)), fmt.Sprint(render.Plan(*preview.Plan, "", true))
 	for _, finding := range []string{"its box disagrees", "it has had a lease"} {
 		if n := strings.Count(short, finding); n != 1 {
 			t.Errorf("the screen says %q %d times, want once", finding, n)

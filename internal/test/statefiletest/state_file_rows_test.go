@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/legacy"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
@@ -144,7 +144,7 @@ func TestProjectRemovesOnlyCopiesOfStoredTodos(t *testing.T) {
 	outdated, err := b.goal.Preview(t.Context(), project)
 	b.check(err)
 	b.edit(others+"- [ ] [P0] Fix the oven", others+"- [ ] [P0] Fix the egg")
-	if _, err := b.goal.Execute(t.Context(), outdated); hold.AsRefusal(err).Reason != "plan_changed" {
+	if _, err := b.goal.Execute(t.Context(), outdated); failure.AsRefusal(err).Reason != "plan_changed" {
 		t.Fatalf("an edit after the preview: %v", err)
 	}
 	plan, err := b.goal.Preview(t.Context(), project)
@@ -157,7 +157,7 @@ func TestProjectRemovesOnlyCopiesOfStoredTodos(t *testing.T) {
 	b.showsOnce("todo_oven", "### Two\n"+others+"## Next")
 	text, err := os.ReadFile(filepath.Join(b.goal.Flow.Place.Root(), done.Facts["kept"]))
 	b.check(err)
-	if saved, err := legacy.DecodeKept(text); err != nil || string(saved.Files.State) != before {
+	if saved, err := markdown.DecodeKept(text); err != nil || string(saved.Files.State) != before {
 		t.Errorf("%v, saved is\n%s", err, saved.Files.State)
 	}
 }

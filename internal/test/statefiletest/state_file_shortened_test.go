@@ -9,8 +9,8 @@ import (
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/hold"
-	"github.com/loopx-project/loopx-migrate/internal/loopx/validation"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/format/validation"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
@@ -71,7 +71,7 @@ func TestAShortenedStateFileIsNotImported(t *testing.T) {
 	t.Parallel()
 	clone := newBakery(t, newShortenedBakery(t).state())
 	_, err := clone.goal.Preview(t.Context(), leaveFiles)
-	if holds := fmt.Sprint(hold.AsRefusal(err).Holds); !strings.Contains(holds, "LoopX has shortened these Todos") {
+	if holds := fmt.Sprint(failure.AsRefusal(err).Holds); !strings.Contains(holds, "LoopX has shortened these Todos") {
 		t.Errorf("%v: %s", err, holds)
 	}
 }

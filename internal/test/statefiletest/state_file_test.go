@@ -9,9 +9,10 @@ import (
 	"time"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/beside"
-	"github.com/loopx-project/loopx-migrate/cutover"
-	"github.com/loopx-project/loopx-migrate/hold"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/engine/prune"
+	"github.com/loopx-project/loopx-migrate/internal/failure"
+	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
@@ -24,7 +25,7 @@ type bakery struct {
 
 var (
 	leaveFiles  = migrate.Request{Command: migrate.Cutover, To: migrate.Target{Kind: migrate.SQLite}, WritersStopped: true, MaxStall: time.Minute}
-	freezeFiles = migrate.Request{Command: cutover.CommandFreeze, To: leaveFiles.To, WritersStopped: true}
+	freezeFiles = migrate.Request{Command: request.CommandFreeze, To: leaveFiles.To, WritersStopped: true}
 	backToFiles = migrate.Request{Command: migrate.Rollback, Accept: []migrate.Acceptance{{Hold: "legacy_read_only_in_loopx_2_1", Reason: "test"}}}
 	project     = migrate.Request{Command: cutover.CommandProject}
 )
@@ -56,8 +57,8 @@ func (b bakery) run(r migrate.Request) {
 func (b bakery) refuses(r migrate.Request, reason string) *migrate.Error {
 	b.t.Helper()
 	_, err := b.goal.Preview(b.t.Context(), r)
-	refusal := hold.AsRefusal(err)
-	if err == nil || refusal.Reason != reason || refusal.Kind != hold.KindRefused {
+	refusal := failure.AsRefusal(err)
+	if err == nil || refusal.Reason != reason || refusal.Kind != failure.KindRefused {
 		b.t.Fatalf("%s: %v, want %s", r.Command, err, reason)
 	}
 	return refusal
@@ -170,9 +171,9 @@ func TestFilesThatARollbackStagedAreNoLeftover(t *testing.T) {
 		for _, r := range then {
 			b.run(r)
 		}
-		all, err := beside.Leftovers(t.Context(), b.goal.Flow)
+		all, err := prune.Leftovers(t.Context(), b.goal.Flow)
 		b.check(err)
-		if slices.ContainsFunc(all, func(l beside.Leftover) bool { return strings.HasPrefix(l.Name, "staging/") }) {
+		if slices.ContainsFunc(all, func(l prune.Leftover) bool { return strings.HasPrefix(l.Name, "staging/") }) {
 			t.Errorf("%+v", all)
 		}
 	}

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	migrate "github.com/loopx-project/loopx-migrate"
-	"github.com/loopx-project/loopx-migrate/internal/loopx/validation"
-	"github.com/loopx-project/loopx-migrate/internal/sharing/gateway"
+	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
+	"github.com/loopx-project/loopx-migrate/internal/format/validation"
+	"github.com/loopx-project/loopx-migrate/internal/loopx/gateway"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
-	"github.com/loopx-project/loopx-migrate/legacy"
 )
 
 // servedWithOffers is a served Goal that has neither of its two validation commands, and whose service was offered some.
@@ -139,7 +139,7 @@ func TestProjectRecoversNothingFromAnAlteredOriginal(t *testing.T) {
 	b.check(os.RemoveAll(validation.Dir(b.goal.Flow.Place)))
 	text, err := os.ReadFile(b.savedOriginal())
 	b.check(err)
-	kept, err := legacy.DecodeKept(text)
+	kept, err := markdown.DecodeKept(text)
 	b.check(err)
 	kept.OperationID = "of-another-host"
 	_, err = b.goal.Flow.Goal().WriteSavedCopy(b.savedOriginal(), kept)

@@ -1,0 +1,17 @@
+package sqlitestore
+
+import (
+	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
+)
+
+var (
+	_ authority.Glancer         = (*Store)(nil)
+	_ driver.SchemaChecker      = (*Store)(nil)
+	_ driver.ObstacleFinder     = (*Store)(nil)
+	_ driver.UnverifiedReader   = (*Store)(nil)
+	_ driver.ViewResumer        = (*Store)(nil)
+	_ driver.Salvager           = (*Store)(nil)
+	_ driver.ReceiptBatchReader = (*view)(nil)
+	_ authority.Outliner        = (*view)(nil)
+)

@@ -1,8 +1,0 @@
-package capability
-
-import "context"
-
-// ReservationReader is a server that knows the operations whose loss was accepted.
-type ReservationReader interface {
-	HasReserved(ctx context.Context, operations []string) (bool, error)
-}
