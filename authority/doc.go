@@ -1,4 +1,4 @@
-// Package authority defines the interfaces, types and errors that all stores share. It is not part of the API.
+// Package authority defines the interfaces, types and errors that all stores share.
 //
 // A Goal's coordination state is a history of transactions (commits). Each transaction has a cursor (1, 2, 3, ...
 // without gaps), the operation id that its caller chose, its events and receipts, and a projection: the Goal's
@@ -8,7 +8,7 @@
 //
 // The code above the stores (plans, fences, parity, cutover) uses only these types. JSON values are passed as
 // [Canonical] text, which is LoopX's canonical form byte for byte, so equal values have equal bytes. Package
-// authority/canonical implements that form.
+// internal/canonical implements that form.
 //
 // The result classes and reason codes are LoopX's own; see [Error].
 package authority

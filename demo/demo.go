@@ -1,3 +1,4 @@
+// Package demo provides a disposable Goal, on which the examples run.
 package demo
 
 import (

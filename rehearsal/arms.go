@@ -1,5 +1,3 @@
-// Package rehearsal chooses the arms, the server and the LoopX of a Goal's rehearsal, and collects the production
-// locations that its copies must avoid.
 package rehearsal
 
 import (

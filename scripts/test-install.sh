@@ -41,7 +41,7 @@ requires '' go1.19.8 go1.28rc1
 # These archives are thrown away, so any Go 1.27 may build them.
 ALLOW_OLD_GO=1 clone/scripts/dist.sh "$(go env GOHOSTOS)/$(go env GOHOSTARCH)"
 (cd clone/dist && sha256sum -c SHA256SUMS)
-number=$(sed -n 's/^const releaseNumber = "\(.*\)"/\1/p' clone/internal/build/version.go)
+number=$(sed -n 's/^const releaseNumber = "\(.*\)"/\1/p' clone/internal/system/build/version.go)
 
 # prints VERSION COMMAND... checks the first line of the command's `version`.
 prints() {

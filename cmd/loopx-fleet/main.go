@@ -1,5 +1,5 @@
 // Command loopx-fleet migrates many Goals on many hosts, in waves. An agent on each host runs loopx-migrate
-// there, and a PostgreSQL database stores the plans and their progress. The packages under fleet do the work;
+// there, and a PostgreSQL database stores the plans and their progress. The packages under internal/fleet do the work;
 // this package parses the command line and prints the results.
 package main
 

@@ -22,7 +22,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/store/login"
 )
 
-// app defines all commands and flags. The app expects arguments in the order in which package cmdline
+// app defines all commands and flags. The app expects arguments in the order in which package argparse
 // returns them.
 // The compatibility test calls it by this name in every release.
 func (e *env) app() *cli.App { return e.newApp(e.rootCommand()) }

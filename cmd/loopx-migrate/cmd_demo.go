@@ -143,16 +143,16 @@ func (e *env) newDemoStory(g globals) (*tour.Story, error) {
 
 // keepDemoGoals prepares the Goals of a finished demo for the user's own experiments, and prints commands to try.
 func (e *env) keepDemoGoals(ctx context.Context, t *tour.Teller, dir string) error {
-	tourValue := &demoTour{env: e, teller: t, dir: dir}
-	if err := tourValue.openGoal(dir, tour.Goal); err != nil {
+	guide := &demoTour{env: e, teller: t, dir: dir}
+	if err := guide.openGoal(dir, tour.Goal); err != nil {
 		return err
 	}
 	// Unlike LoopX, the simulated agent has not updated the state file.
-	if err := tourValue.runCommand(ctx, cmdline.New("project", cmdline.On("yes")), new(bytes.Buffer)); err != nil {
+	if err := guide.runCommand(ctx, cmdline.New("project", cmdline.On("yes")), new(bytes.Buffer)); err != nil {
 		return err
 	}
 	// Without LoopX, only canary can commit to a Goal.
-	if err := canary.Mark(tourValue.story.Flow.Place.Root(), tour.Goal); err != nil {
+	if err := canary.Mark(guide.story.Flow.Place.Root(), tour.Goal); err != nil {
 		return err
 	}
 	return t.Say("\nThe folder stays: " + dir + "\n" +

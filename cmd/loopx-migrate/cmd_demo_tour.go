@@ -57,36 +57,36 @@ type demoStep struct {
 }
 
 func (e *env) runDemoForPeople(ctx context.Context, t *tour.Teller, dir string, server *pgserver.Cluster) error {
-	tourValue := &demoTour{env: e, teller: t, dir: dir}
-	if err := tourValue.openGoal(dir, tour.Goal); err != nil {
+	guide := &demoTour{env: e, teller: t, dir: dir}
+	if err := guide.openGoal(dir, tour.Goal); err != nil {
 		return err
 	}
-	if err := demogoal.LabelPriorities(ctx, e.stores, tourValue.story.Flow.Goal().Ref(authority.KindFile, driver.AccessWrite)); err != nil {
+	if err := demogoal.LabelPriorities(ctx, e.stores, guide.story.Flow.Goal().Ref(authority.KindFile, driver.AccessWrite)); err != nil {
 		return err
 	}
 	freeze, promote := "freeze --to sqlite", "promote --yes"
 	if server != nil {
-		tourValue.story.ToServer(server)
-		tourValue.command.Line = tourValue.command.Line.WithGlobal("postgres", tourValue.story.Flow.Server).WithGlobal("tenant", tour.Tenant)
+		guide.story.ToServer(server)
+		guide.command.Line = guide.command.Line.WithGlobal("postgres", guide.story.Flow.Server).WithGlobal("tenant", tour.Tenant)
 		freeze = "freeze --to postgres --accept " + serversetup.NeedsHook + " --owner demo --reason disposable"
 		promote += " --accept " + hold.RehearsalMissing + " --owner demo --reason disposable"
 	}
 	for _, step := range []demoStep{
-		{act: tourValue.introduce},
+		{act: guide.introduce},
 		{heading: "1. Preview. A command changes nothing until you add --confirm or --yes.", command: freeze},
 		{heading: "2. Freeze the journal under a writer fence. Further previews are left out.", command: freeze + " --yes"},
-		{act: tourValue.tryToWrite},
+		{act: guide.tryToWrite},
 		{heading: "3. Import the whole history.", command: "import --yes"},
 		{heading: "4. Check parity: ask both stores the same questions.", command: "compare --yes"},
 		{heading: "5. Promote the copy. The command cutover does steps 2 to 5 at once.", command: promote},
-		{heading: "6. Work goes on.", act: tourValue.retryOldOperation},
-		{act: tourValue.addTodo},
+		{heading: "6. Work goes on.", act: guide.retryOldOperation},
+		{act: guide.addTodo},
 		{heading: "7. Roll back by a fenced export, which keeps the new work.", command: "rollback --yes"},
-		{act: tourValue.findTodoInJournal},
-		{heading: "8. Rehearse. Three copies, called arms, get the same work and are compared.", act: tourValue.openMarkdownGoal},
+		{act: guide.findTodoInJournal},
+		{heading: "8. Rehearse. Three copies, called arms, get the same work and are compared.", act: guide.openMarkdownGoal},
 		{command: demoRehearsal},
 	} {
-		if err := tourValue.showStep(ctx, step); err != nil {
+		if err := guide.showStep(ctx, step); err != nil {
 			return err
 		}
 	}

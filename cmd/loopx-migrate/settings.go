@@ -36,7 +36,7 @@ func globalFlagNames() (names []string) {
 	return names
 }
 
-// describeProgram converts the app to the description that package cmdline needs, and adds the help topics.
+// describeProgram converts the app to the description that package argparse needs, and adds the help topics.
 func describeProgram(app *cli.App) argparse.Command {
 	program := argparse.Describe(app, examples)
 	program.Commands = append(program.Commands, argparse.Command{

@@ -1,4 +1,3 @@
-// Package evidence reports the version of this module, whether it is built as the program or as a library of another.
 package evidence
 
 import (

@@ -1,4 +1,3 @@
-// Package evidence writes the result of a rehearsal. In each function, option is what the caller calls the path.
 package evidence
 
 import (

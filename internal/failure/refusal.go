@@ -1,3 +1,5 @@
+// Package failure defines [Refusal], the error that an operator sees, and converts other errors to it. The packages
+// below it own the holds and the advice.
 package failure
 
 import (

@@ -1,5 +1,5 @@
-// Package fleet defines the plans, requests and reports of loopx-fleet, which migrates Goals on many hosts. It is not
-// part of the API. It does no I/O; package ledger stores these types.
+// Package fleet defines the plans, requests and reports of loopx-fleet, which migrates Goals on many hosts. It does no
+// I/O; package ledger stores these types.
 //
 // A plan has one request for each Goal. A request contains no path, command or address: each host's agent takes
 // those from its own settings.

@@ -1,5 +1,3 @@
-// Package loopx finds the LoopX and Node.js installations on this machine, and reports whether each Node.js can open
-// a SQLite store.
 package loopx
 
 import (

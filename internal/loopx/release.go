@@ -1,4 +1,7 @@
-// Package loopx finds and runs the installed LoopX, and has a table of the stores and formats that each release supports.
+// Package loopx finds and runs the installed LoopX, and has a table of the stores and formats that each release
+// supports.
+//
+// It decides which LoopX and Node.js agents run, how long LoopX may take, and whether it is slow or broken.
 package loopx
 
 import (

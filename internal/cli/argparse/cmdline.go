@@ -1,5 +1,5 @@
-// Package argparse parses command lines, suggests corrections for mistyped words, completes partial words for
-// shells, and formats help. It works from a description of the commands, and runs none of them.
+// Package argparse parses command lines, suggests corrections for mistyped words, completes partial words for shells,
+// and formats help. It works from a description of a program's urfave/cli commands, and runs none of them.
 package argparse
 
 import (

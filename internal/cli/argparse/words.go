@@ -1,5 +1,3 @@
-// Package argparse converts a program's urfave/cli commands to the description that package cmdline needs to
-// parse arguments and print help.
 package argparse
 
 import (
@@ -9,7 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// Describe converts an app's commands and flags for package cmdline. examples maps the full name of a
+// Describe converts an app's commands and flags for parsing and help. examples maps the full name of a
 // command, such as "pg install", to its example.
 func Describe(app *cli.App, examples map[string]string) Command {
 	program := Command{Name: app.Name, Summary: app.Usage, Text: app.Description, Flags: describeFlags(app.Flags)}

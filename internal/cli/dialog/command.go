@@ -1,5 +1,7 @@
-// Package dialog implements --confirm, --yes and --all. It previews commands, asks for what they need, and executes
-// the commands that their previews print. It reaches them only through Env.Run.
+// Package dialog implements --confirm, --yes and --all. It previews commands, asks for what they need, and executes the
+// commands that their previews print. It reaches them only through Env.Run.
+//
+// It also chains the commands that lead back from a failed move (rollback_chain.go).
 package dialog
 
 import (

@@ -71,14 +71,14 @@ func (e *Env) ExamineAll(ctx context.Context, found []discovery.Found) (*output.
 func showStatuses(a *output.Answer, rows []*goalRow) {
 	found := make([]render.GoalState, len(rows))
 	for i, row := range rows {
-		verdictOfHealth := row.outcome.Health
-		if verdictOfHealth.Answer == "" {
-			verdictOfHealth = cutover.Unexamined(row.Goal, row.outcome.Refusal)
+		examined := row.outcome.Health
+		if examined.Answer == "" {
+			examined = cutover.Unexamined(row.Goal, row.outcome.Refusal)
 		}
-		if row.Reason == health.StrictCode && verdictOfHealth.Answer == "yes" && !health.HasFailingWarning(verdictOfHealth) {
-			verdictOfHealth.Warnings = append(verdictOfHealth.Warnings, health.Warning{Summary: row.Sentence}) // no other row would say why
+		if row.Reason == health.StrictCode && examined.Answer == "yes" && !health.HasFailingWarning(examined) {
+			examined.Warnings = append(examined.Warnings, health.Warning{Summary: row.Sentence}) // no other row would say why
 		}
-		found[i] = render.GoalState{Goal: row.Goal, Authority: string(row.store), State: row.Status, Health: &verdictOfHealth}
+		found[i] = render.GoalState{Goal: row.Goal, Authority: string(row.store), State: row.Status, Health: &examined}
 	}
 	a.Headline = output.SummarizeGoals(found)
 	output.ShowGoals(a, found)

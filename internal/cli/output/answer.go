@@ -1,5 +1,7 @@
 // Package output prints the final output of every command, as tables or as one JSON object, with any error and the next
 // commands, ready to paste into a shell.
+//
+// It drops harmful advice that lacks evidence (harmful_steps.go), and groups the problems of several Goals.
 package output
 
 import (

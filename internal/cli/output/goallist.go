@@ -1,4 +1,3 @@
-// Package output shows several Goals, and groups their problems.
 package output
 
 import (

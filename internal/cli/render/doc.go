@@ -1,3 +1,4 @@
-// Package render formats results and errors as tables, and as "facts", the values that --output json prints. It is not
-// part of the API. It opens no file or store and makes no decision.
+// Package render words plans, results, errors and the states of Goals as tables, and as "facts", the values that
+// --output json prints. It changes no file or store and makes no decision. None of its text is stored or enters a
+// digest, so all of it may change.
 package render

@@ -1,4 +1,3 @@
-// Package render sorts and describes the files that prune can remove.
 package render
 
 import (

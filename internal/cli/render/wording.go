@@ -1,5 +1,3 @@
-// Package render describes commands and plans to people. None of its text is stored or enters a
-// digest, so all of it may change.
 package render
 
 import (

@@ -1,4 +1,6 @@
-// Package report writes a Goal's manifests, outcomes and state as an evidence bundle.
+// Package report writes a Goal's manifests, outcomes and state as an evidence bundle. It also says which evidence a
+// promotion had, or will have, and whether commits made since the move are missing. It only describes: package hold
+// decides what a promotion requires.
 package report
 
 import (

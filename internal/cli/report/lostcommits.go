@@ -1,4 +1,3 @@
-// Package report completes the verification of a manifest, which knows nothing of the commits after its move.
 package report
 
 import (

@@ -1,5 +1,3 @@
-// Package report says which evidence a promotion had, or will have: a rehearsal, the comparison, LoopX's check, a
-// qualification and a soak. It only describes. Package hold decides what a promotion requires.
 package report
 
 import (

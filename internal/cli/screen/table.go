@@ -1,5 +1,4 @@
-// Package screen formats tables, messages, progress and shell commands for a terminal or a pipe. It knows
-// nothing about Goals.
+// Package screen draws tables, messages and progress meters for a terminal or a pipe. It knows nothing about Goals.
 package screen
 
 import (

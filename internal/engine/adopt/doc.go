@@ -1,3 +1,3 @@
-// Package adopt implements adopt and prune, through [cutover.Flow.Once], and the wait for leases to end. It is not
-// part of the API. Functions that only call a method of [cutover.Flow] are kept for compatibility.
+// Package adopt implements the command adopt, through [cutover.Flow.Once]. It lets a Goal continue from a store that is
+// not what the records expect: after a restore, a failover, a lost server or damage.
 package adopt

@@ -71,7 +71,7 @@ func withStatusSteps(r request.Request, result Result, s health.Status) Result {
 	return result
 }
 
-// addNextSteps fills in the result's next commands, unless it already has some. Package position chooses them
+// addNextSteps fills in the result's next commands, unless it already has some. Package states chooses them
 // from the Goal's current state and the reason for any refusal. After a successful execution, addNextSteps
 // also records the newest commit, so that a later loss of commits is noticed.
 func (f *Flow) addNextSteps(ctx context.Context, r request.Request, result Result, err error) (Result, error) {

@@ -9,7 +9,7 @@
 // fence is a separate file, by which LoopX refuses writes to the Markdown files.
 //
 // The source is the store that a migration leaves, and the target is the store that it enters. They
-// keep these names during a rollback. Package position calls them A and B. The candidate is the target
+// keep these names during a rollback. Package states calls them A and B. The candidate is the target
 // while it is being built.
 //
 // A position is the state of a Goal, not a place in a log; each is a row of the table in docs/states.md.
@@ -108,7 +108,7 @@
 //
 // # What Flow delegates
 //
-// [Flow] is also the entry to work that moves no Goal. Packages under internal/goal do that work, and none of
+// [Flow] is also the entry to work that moves no Goal. Other packages do that work, and none of
 // them calls back into the engine. For their commands, this package adds the plan and the protocol.
 //
 //	package     methods of Flow
@@ -122,15 +122,15 @@
 //
 // # Other code that switches stores
 //
-// There are two sequencers. This package runs migrations and rollbacks. Package internal/recovery/transfer
+// There are two sequencers. This package runs migrations and rollbacks. Package transfer
 // runs restores and hand-overs through [Flow.Once], with its own states, freeze, undo and resume.
 //
 // Four packages write the selector of a live Goal, all through package fence, and each has its own
 // mark of an unfinished command:
 //
-//	package                     commands                    mark
-//	cutover                     those above, resume, abort  the intent in the manifest
-//	internal/recovery/transfer  restore, hand-over          transfer.json
-//	beside                      adopt                       the file "adopting"
-//	internal/sharing            join, leave                 joining.json (join only)
+//	package   commands                    mark
+//	cutover   those above, resume, abort  the intent in the manifest
+//	transfer  restore, hand-over          transfer.json
+//	adopt     adopt                       the file "adopting"
+//	sharing   join, leave                 joining.json (join only)
 package cutover

@@ -1,5 +1,3 @@
-// Package cutover describes what a failed or interrupted command has changed. It relies on the manifest's record of
-// that operation, because the Goal's later state does not show which command caused it.
 package cutover
 
 import (
@@ -9,6 +7,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/status/states"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
+
+// What a failed or interrupted command has changed is taken from the manifest's record of that operation, because the
+// Goal's later state does not show which command caused it.
 
 // describeEnding returns a clause that says what the request changed, such as "the cutover was undone". It is empty if the
 // manifest has no record of the operation.

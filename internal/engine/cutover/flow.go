@@ -99,7 +99,7 @@ func (r Result) Authority() authority.Kind { return fact.Authority(r.Facts) }
 // Now returns the current time as the manifest stores it: in UTC, to the millisecond.
 func (f *Flow) Now() time.Time { return f.env().Now() }
 
-// Goal returns the Goal's locations and stores, in the form that package side works with.
+// Goal returns the Goal's locations and stores, in the form that package storeops works with.
 func (f *Flow) Goal() *storeops.Goal { return f.env().Goal() }
 
 // ReadState reads the Goal's current state. It changes nothing.

@@ -27,7 +27,7 @@ import (
 
 func TestModelKeepsItsInvariantsInEveryReachableState_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
-	// The model has no privileges, rehearsals, transfers or seen.json. Package position tests these rows.
+	// The model has no privileges, rehearsals, transfers or seen.json. Package states tests these rows.
 	rowsOutsideTheModel := []string{
 		"somebody else's fence in the authority",
 		"the server refuses a right",

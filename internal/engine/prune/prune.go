@@ -1,3 +1,4 @@
+// Package prune lists the old stores and files of a Goal, and removes those whose commits are all in the authority.
 package prune
 
 import (

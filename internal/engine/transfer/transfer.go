@@ -1,5 +1,8 @@
 // Package transfer implements the commands that back up, restore and hand over a Goal.
 //
+// It decides which file of a folder a restore takes, whether its commits are the Goal's (folder.go, unseen_commits.go),
+// and whether it may be appended to a server (catch_up.go).
+//
 // A Goal consists of its history and of other parts: files, settings and instructions (see package parts). A
 // restore unpacks the backup into a private folder, the stage, and compares each part with this host's version
 // (restore.go; the rules are in compare.go). If the store is to be restored, it builds and verifies a new one,

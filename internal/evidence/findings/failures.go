@@ -1,4 +1,6 @@
 // Package findings describes the failures of a rehearsal, for both the terminal and the HTML page.
+//
+// It also decides what a rehearsal has left out, and which of those gaps fail --strict.
 package findings
 
 import (

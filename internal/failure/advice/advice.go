@@ -1,5 +1,5 @@
-// Package advice chooses the one remedy for a failure, and the kind of step that follows it. Package position turns
-// that into commands for a Goal's state, and package answer does so for a command that did not reach a Goal.
+// Package advice chooses the one remedy for a failure, and the kind of step that follows it. Package states turns that
+// into commands for a Goal's state, and package output does so for a command that did not reach a Goal.
 package advice
 
 import (

@@ -1,5 +1,5 @@
-// Package board serves a fleet's live page, River's page for the job queue, and Prometheus metrics. It is not part of
-// the API. Operators control plans from the page, under their own database roles.
+// Package board serves a fleet's live page, River's page for the job queue, and Prometheus metrics. Operators control
+// plans from the page, under their own database roles.
 package board
 
 import (

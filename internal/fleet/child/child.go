@@ -1,5 +1,5 @@
-// Package child runs loopx-migrate as an operator does: a preview, then the command that it printed. It is not part of
-// the API. A fleet changes Goals in no other way.
+// Package child runs loopx-migrate as an operator does: a preview, then the command that it printed. A fleet changes
+// Goals in no other way.
 package child
 
 import (

@@ -1,3 +1,3 @@
-// Package control validates and runs the operators' commands on a fleet's plans, and releases waves. It is not part of
-// the API. Each command is logged with the role that gave it. Only agents move Goals.
+// Package control validates and runs the operators' commands on a fleet's plans, and releases waves. Each command is
+// logged with the role that gave it. Only agents move Goals.
 package control

@@ -1,4 +1,3 @@
-// Package ledger holds the settings of the River job queue on which the server and the agents must agree.
 package ledger
 
 import (

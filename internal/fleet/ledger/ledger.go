@@ -1,5 +1,5 @@
-// Package ledger stores a fleet's reports, plans, requests and River job queue in PostgreSQL. It is not part of the
-// API. schema.sql defines the tables and each role's privileges.
+// Package ledger stores a fleet's reports, plans, requests and River job queue in PostgreSQL. schema.sql defines the
+// tables and each role's privileges.
 package ledger
 
 import (

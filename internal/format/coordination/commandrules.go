@@ -1,4 +1,3 @@
-// Package coordination says which parameters and values the coordination commands take.
 package coordination
 
 // CommandParameters lists each command's required and optional parameters, separated by spaces. Every command

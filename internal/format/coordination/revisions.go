@@ -1,4 +1,3 @@
-// Package coordination derives the revision of each Todo from a history.
 package coordination
 
 import (

@@ -1,6 +1,7 @@
-// Package head parses, validates and builds a Goal's head: its newest state. A head has the
-// Todos, the leases and the read model: the allowed Todo fields, and the count and digest of the Todos
-// (docs/formats.md).
+// Package head parses, validates and builds a Goal's head: its newest state. A head has the Todos, the leases and the
+// read model: the allowed Todo fields, and the count and digest of the Todos (docs/formats.md).
+//
+// released_fields.go lists the known Todo fields, and those that an import declares.
 //
 // Heads of LoopX's reference implementation have a different shape; package coordination handles both.
 package head

@@ -1,5 +1,8 @@
 // Package markdown reads and writes a Goal's ACTIVE_GOAL_STATE.md and its JSON lease files.
 //
+// [Fit] decides which values Markdown cannot hold. [CompareProse] finds the saved copies with lines that a state file
+// lacks.
+//
 // [Parse] classifies a state file's lines as front matter, prose, code fences or comments. Joining them gives the file
 // again, byte for byte. Text that is not a Todo is never changed.
 //

@@ -1,7 +1,3 @@
-// Package markdown compares the prose of a state file with that of its saved copies. No store has the prose.
-//
-// A saved copy's prose goes only into a file that has none of its own. Agents have been reading any other file, and
-// nothing records whether a missing line was lost or deleted, so the copy that has the line is only named.
 package markdown
 
 import (
@@ -13,6 +9,10 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/internal/text/human"
 )
+
+// No store has a state file's prose. A saved copy's prose goes only into a file that has none of its own. Agents have
+// been reading any other file, and nothing records whether a missing line was lost or deleted, so the copy that has the
+// line is only named.
 
 // LoopXStub is what LoopX writes in the place of a lost state file (projection_document.py).
 const LoopXStub = "# Recovered Todo projection\n\n" +

@@ -1,5 +1,5 @@
-// Package registry parses and edits LoopX's registries, and keeps the text of what it does not change.
-// Package fence resolves the paths in a registry, and package legacy reads an entry's agents.
+// Package registry parses and edits LoopX's registries, and keeps the text of what it does not change. Package fence
+// resolves the paths in a registry, and package markdown reads an entry's agents.
 package registry
 
 import (

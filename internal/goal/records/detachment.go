@@ -1,4 +1,3 @@
-// Package records says whether a runtime root is a copy that adopt --detach has made independent.
 package records
 
 import (

@@ -1,5 +1,3 @@
-// Package records says where the rollback of a migration leads, and words the end of that rollback for every
-// command that ends it.
 package records
 
 import (

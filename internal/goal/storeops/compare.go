@@ -34,7 +34,7 @@ func (g *Goal) compareStores(
 	names []string,
 	refs []driver.Ref,
 	last *Verification,
-	toMarkdown func(headValue []byte) []byte,
+	toMarkdown func(projection []byte) []byte,
 ) (_ parity.Report, err error) {
 	arms, errs := make([]Arm, len(refs)), make([]error, 2*len(refs))
 	var views sync.WaitGroup

@@ -1,4 +1,3 @@
-// Package storeops compares the space that a command needs with what a disk has free.
 package storeops
 
 import (

@@ -1,5 +1,3 @@
-// Package storeops checks that a store still has the newest commit that this host has seen in it, and records
-// the commits of its agents.
 package storeops
 
 import (

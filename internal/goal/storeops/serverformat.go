@@ -1,4 +1,3 @@
-// Package storeops finds out in which of LoopX's formats a PostgreSQL database keeps its Goals.
 package storeops
 
 import (

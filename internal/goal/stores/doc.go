@@ -1,5 +1,5 @@
-// Package stores opens a store of any kind, from an operator's URL ([Parse]) or the engine's reference ([Opener]). It is
-// not part of the API. No other package knows which driver handles which kind.
+// Package stores opens a store of any kind, from an operator's URL ([Parse]) or the engine's reference ([Opener]). No
+// other package knows which driver handles which kind.
 //
 // # URLs
 //

@@ -1,4 +1,3 @@
-// Package stores starts disposable PostgreSQL servers that are ready to take a Goal.
 package stores
 
 import (

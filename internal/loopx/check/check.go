@@ -1,5 +1,7 @@
-// Package check tests whether the installed LoopX can work on a Goal. It consults the table of releases, runs LoopX
-// on disposable copies, and compares LoopX's listing of the live Goal with the store.
+// Package check tests whether the installed LoopX can work on a Goal. It consults the table of releases, runs LoopX on
+// disposable copies, and compares LoopX's listing of the live Goal with the store.
+//
+// It decides whether a difference in LoopX's answers fails a rehearsal (exceptions.go, changes.go).
 package check
 
 import (

@@ -10,7 +10,7 @@ import (
 	"slices"
 )
 
-// HookSwitch set to "off" keeps a hook that is installed in LoopX (package plain) from being loaded.
+// HookSwitch set to "off" keeps a hook that is installed in LoopX (package hook) from being loaded.
 const HookSwitch = "LOOPX_MIGRATE_HOOK"
 
 // Hook returns the text of the hook.

@@ -1,5 +1,3 @@
-// Package hook recognizes a program that uvx or pipx run has installed into a cache, from which it can be deleted
-// at any time.
 package hook
 
 import (

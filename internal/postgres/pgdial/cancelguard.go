@@ -1,8 +1,3 @@
-// Package pgdial keeps the driver from cancelling a commit.
-//
-// Whenever pgx abandons a connection, after a time-out or any error of the network, it sends a cancel request. That
-// ends a commit's wait for a synchronous standby, and makes the commit visible on the primary alone. A backend whose
-// client has only hung up keeps waiting.
 package pgdial
 
 import (
@@ -13,6 +8,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 )
+
+// Whenever pgx abandons a connection, after a time-out or any error of the network, it sends a cancel request. That
+// ends a commit's wait for a synchronous standby, and makes the commit visible on the primary alone. A backend whose
+// client has only hung up keeps waiting.
 
 // guard is the state of one connection.
 type guard struct {

@@ -1,7 +1,3 @@
-// Package pgdial finds the primary among the hosts of a connection string.
-//
-// The driver asks one host after the other, so a hung node delays every connection by a whole time-out. It also takes a
-// standby's answer for a failure of TLS, and logs in there again without it.
 package pgdial
 
 import (
@@ -14,6 +10,9 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 )
+
+// The driver asks one host after the other, so a hung node delays every connection by a whole time-out. It also takes a
+// standby's answer for a failure of TLS, and logs in there again without it.
 
 const (
 	// HungHostDelay is how long a host may be silent before the next one is asked too. It allows for a slow login,

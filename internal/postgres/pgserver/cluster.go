@@ -1,6 +1,6 @@
-// Package pgserver starts a private PostgreSQL server for the tests (internal/pgtest) and the demo. The
-// server has its own cluster in a temporary folder, listens on a Unix socket and a random loopback port,
-// has fsync on, and does not run as root. Remove stops it, and so does the kernel when this process dies.
+// Package pgserver starts a private PostgreSQL server for the tests (package pgtest) and the demo. The server has its
+// own cluster in a temporary folder, listens on a Unix socket and a random loopback port, has fsync on, and does not
+// run as root. Remove stops it, and so does the kernel when this process dies.
 package pgserver
 
 import (

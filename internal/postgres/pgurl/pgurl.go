@@ -1,5 +1,7 @@
-// Package pgurl parses PostgreSQL connection strings for the whole program, and keeps their secrets out
-// of everything that is printed or stored.
+// Package pgurl parses PostgreSQL connection strings for the whole program, and keeps their secrets out of everything
+// that is printed or stored.
+//
+// [Effective] says how another process would connect.
 //
 // It reads URLs and keyword/value strings by the rules of libpq, which differ from those of net/url. An
 // ambiguous string is refused, and no error repeats any part of the string.

@@ -1,5 +1,8 @@
 // Package health answers whether agents can work on a Goal. [Examine] observes the Goal, and examineHealth lists the
 // checks that follow. No check moves the authority.
+//
+// It also decides whether work is at risk, and what fails status --strict. On a joined host, package gateway says
+// whether agents get a turn.
 package health
 
 import (

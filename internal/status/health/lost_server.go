@@ -17,7 +17,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
-// The adopt command, in package beside, can give up a PostgreSQL server that was lost. This file handles such
+// The adopt command can give up a PostgreSQL server that was lost. This file handles such
 // a server in later commands.
 
 // givenUpServerWait is the minimum time for which status waits for an answer from a server that was given up.

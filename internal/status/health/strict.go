@@ -1,4 +1,3 @@
-// Package health decides whether a Goal passes status --strict, which is meant for monitors.
 package health
 
 import (

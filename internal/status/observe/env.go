@@ -1,5 +1,7 @@
-// Package observe reads a Goal's manifest, selector, fences and stores, from which package position derives its
-// state. The engine and the health checks both start from it.
+// Package observe reads a Goal's manifest, selector, fences and stores, from which package states derives its state.
+// The engine and the health checks both start from it.
+//
+// It compares the store that continues with the Goal's other stores (outdated_store.go).
 package observe
 
 import (
@@ -40,7 +42,7 @@ func (env *Env) clock() func() time.Time {
 	return env.Clock
 }
 
-// Goal returns the Goal's locations and stores, in the form that package side works with.
+// Goal returns the Goal's locations and stores, in the form that package storeops works with.
 func (env *Env) Goal() *storeops.Goal {
 	return &storeops.Goal{
 		Place:        env.Place,

@@ -1,6 +1,8 @@
-// Package reconcile decides which copy of a Goal continues after a restore, a failover or damage. [Read] and
-// [Local] gather the copies, [Decide] chooses among them without any I/O, and [Plan] finds what can be saved of
-// damaged ones.
+// Package reconcile decides which copy of a Goal continues after a restore, a failover or damage. [Read] and [Local]
+// gather the copies, [Decide] chooses among them without any I/O, and [Plan] finds what can be saved of damaged ones.
+//
+// It also decides whether two URLs name one database, whether a failure is due to this shell, whether a server or a
+// file's later commits may be or were given up, and which login a gateway uses.
 package reconcile
 
 import (

@@ -10,7 +10,7 @@ import (
 const commandRestore = "restore"
 
 // statesOfRestoreOrHandOver returns the states of a Goal that was handed over, or whose restore or
-// hand-over is unfinished. The values of Position.transfer are defined in internal/recovery/transfer/record.
+// hand-over is unfinished. The values of Position.transfer are defined in package transferlog.
 func statesOfRestoreOrHandOver() []Row {
 	return []Row{
 		{ID: RowRestoreInterrupted, Name: "restore interrupted",

@@ -1,4 +1,3 @@
-// Package states names the states of package position that the health checks tell apart.
 package states
 
 // States in one word, as status prints them.

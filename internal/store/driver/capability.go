@@ -1,5 +1,6 @@
-// Package driver names the methods that only some stores have. Callers find them by a type assertion, and skip
-// a check or take a slower path without them. Each store therefore asserts its own at compile time.
+// Package driver defines what a store implements beyond the contract of package authority: how it is located, opened
+// and fenced, and the methods that only some stores have. Callers find those by a type assertion, and skip a check or
+// take a slower path without them. Each store therefore asserts its own at compile time.
 package driver
 
 import (

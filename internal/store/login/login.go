@@ -1,4 +1,7 @@
 // Package login chooses among the PostgreSQL URLs that a host knows for a Goal's database, and explains a refused one.
+//
+// [Restrict] decides where a password may go; package pgstore asks it before each connection, and the context carries
+// the user's URLs.
 package login
 
 import (

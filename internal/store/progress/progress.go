@@ -1,5 +1,5 @@
 // Package progress lets whatever reads a history report how far it has come. The receiver travels in the context,
-// because the released methods that verify a whole history, such as View and Load, have no parameter for it.
+// because the methods that verify a whole history, such as View and Load, have no parameter for it.
 package progress
 
 import (

@@ -1,5 +1,5 @@
-// Package sqlitestore reads, writes, verifies, bulk-loads and fences LoopX's SQLite store (schema version 2). It is not
-// part of the API. It stores the same bytes as LoopX (docs/formats.md), without LoopX code.
+// Package sqlitestore reads, writes, verifies, bulk-loads and fences LoopX's SQLite store (schema version 2). It stores
+// the same bytes as LoopX (docs/formats.md), without LoopX code.
 //
 // # The file
 //

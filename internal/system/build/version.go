@@ -1,3 +1,4 @@
+// Package build reports the version of this module, whether it is built as the program or as a library of another.
 package build
 
 import (

@@ -85,8 +85,8 @@ func TestResolverAgreesWithLoopX(t *testing.T) {
 	text, err := json.Marshal(layouts)
 	clitest.Must(t, err)
 	layFile(t, list, text)
-	locateValue := filepath.Join(fixture.Root(t), "internal/test/interop/testdata/locate.py")
-	theirs := testHost(t).RunJSON(filepath.Join(filepath.Dir(installed.loopx), "python"), locateValue, list)
+	script := filepath.Join(fixture.Root(t), "internal/test/interop/testdata/locate.py")
+	theirs := testHost(t).RunJSON(filepath.Join(filepath.Dir(installed.loopx), "python"), script, list)
 	var same, refused, migrated int
 	for i, l := range layouts {
 		seed := strconv.Itoa(i)

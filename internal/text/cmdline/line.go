@@ -1,3 +1,5 @@
+// Package cmdline represents a command line as a [Line], and spells it for a shell. It parses no typed arguments;
+// package argparse does.
 package cmdline
 
 import (

@@ -35,7 +35,7 @@ func TestEachCodeHasOneCompleteEntry(t *testing.T) {
 	}
 }
 
-const preamble = "# Errors and holds\n\n<!-- Generated from internal/failure/reason by make golden. -->\n\n" +
+const preamble = "# Errors and holds\n\n<!-- Generated from internal/text/reason by make golden. -->\n\n" +
 	"`loopx-migrate explain CODE` prints an entry of this page. Codes are stable; messages may change.\n\n" +
 	"The second column gives the [exit statuses](command-line.md#exit-statuses). A *hold* blocks a command before any\n" +
 	"change, until its cause is removed. An *acceptable* hold can also be accepted with `--accept`. A *note* is part of a\n" +
@@ -63,6 +63,6 @@ func TestReferencePage(t *testing.T) {
 		}
 	}
 	if published, err := os.ReadFile(path); err != nil || string(published) != page.String() {
-		t.Errorf("docs/errors.md differs from the catalogue (%v); run go test ./internal/failure/reason -update", err)
+		t.Errorf("docs/errors.md differs from the catalogue (%v); run go test ./internal/text/reason -update", err)
 	}
 }
