@@ -43,7 +43,7 @@ func OpenBackup(ctx context.Context, path string, o Options) (*Goal, error) {
 	if err != nil {
 		return nil, asAPIError(err)
 	}
-	goal := At(home, o)
+	goal := newGoal(home, o)
 	goal.backup, goal.Found = file, locate.Choice{GoalID: home.Place.GoalID(), Registry: home.Registration.Path, RuntimeRoot: home.Place.Root()}
 	return goal, nil
 }

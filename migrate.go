@@ -1,5 +1,6 @@
 // Package migrate moves a LoopX Goal between Markdown files, a JSON journal, SQLite and PostgreSQL. The API is this
 // package, which the command line uses, and the stages: fence, bootstrap, parity, export, manifest and rehearsal.
+// [Goal.OpenStore] and [Goal.CreateCandidate] give the stages their stores, whose types are in package authority.
 //
 // # Basics
 //
@@ -28,9 +29,8 @@ import (
 	"time"
 
 	"github.com/loopx-project/loopx-migrate/fence"
+	"github.com/loopx-project/loopx-migrate/internal/engine/assemble"
 	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
-	"github.com/loopx-project/loopx-migrate/internal/engine/follow"
-	"github.com/loopx-project/loopx-migrate/internal/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/format/registry"
 	"github.com/loopx-project/loopx-migrate/internal/goal/backup"
@@ -38,7 +38,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
 	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
-	"github.com/loopx-project/loopx-migrate/internal/loopx"
 	"github.com/loopx-project/loopx-migrate/internal/loopx/hook"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 	"github.com/loopx-project/loopx-migrate/internal/status/health"
@@ -46,8 +45,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/status/reconcile"
 	"github.com/loopx-project/loopx-migrate/internal/store/login"
 	"github.com/loopx-project/loopx-migrate/internal/store/progress"
-	"github.com/loopx-project/loopx-migrate/internal/store/sqlitestore"
-	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
 // Options say which Goal to open and how. The zero value opens the only Goal of the registry
@@ -94,17 +91,16 @@ type Progress = progress.Report
 //
 //	Flow.Folder.Retired  func(migrationID string) string  the folder that keeps the old store for a rollback
 type Goal struct {
-	// Flow is the engine. Set its fields before the first command to replace the clock, the stores
-	// or the fence probe.
-	Flow *cutover.Flow
+	// Flow is the engine.
+	Flow *Flow
 	// Found is where [Open] found the Goal, with LoopX's defaults filled in.
-	Found locate.Choice
+	Found Location
 	// OnProgress, if set, is called while a command reads, copies or compares.
 	OnProgress func(Progress)
 	// OnWait, if set, is told which leases a request with Wait is waiting for.
 	OnWait func(message string)
 	// OnFollow, if set, receives the progress of an import with Follow.
-	OnFollow func(follow.Stand)
+	OnFollow func(FollowProgress)
 
 	backup *backup.File // the backup that OpenBackup verified
 	guess  error        // why the Goal, which nobody has named, may be the wrong one
@@ -113,7 +109,7 @@ type Goal struct {
 // Error describes a failure. Its main fields:
 //
 //	Reason               string     a stable code from docs/errors.md
-//	Kind                 failure.Kind  the exit status of the command line
+//	Kind                 ErrorKind  the exit status of the command line
 //	Holds[i].Code        string     a condition that blocks the request
 //	Holds[i].Record      string     the Todo, lease, operation or file concerned
 //	Holds[i].Acceptable  bool       an Acceptance can lift it
@@ -124,7 +120,7 @@ type Error = failure.Refusal
 //	Health.Answer    string             "yes", "no" or "unknown": can agents work?
 //	Health.Summary   string             that answer with its cause, for people
 //	Health.Reason    string             the code of any answer but "yes"
-//	Health.Warnings  []health.Warning  what needs attention although it stops nobody
+//	Health.Warnings  []Warning          what needs attention although it stops nobody
 //	Health.Err       func() error       the error that the status command exits with, or nil
 //	Verdict.Kind     authority.Kind     the store that is the authority
 //	Next[i].Do       Request            a possible next request, best first
@@ -154,7 +150,7 @@ func Open(o Options) (*Goal, error) {
 	if err != nil {
 		return nil, asAPIError(err)
 	}
-	goal := At(home, o)
+	goal := newGoal(home, o)
 	goal.Found = set.Choice
 	goal.Found.GoalID = home.Place.GoalID()
 	if around, err := o.environment(); err == nil && cmp.Or(o.GoalID, o.Registry, o.RuntimeRoot, o.StateFile) == "" {
@@ -185,15 +181,15 @@ func (o Options) enclosingRegistry() string {
 	return registry.Enclosing(around.Folder)
 }
 
-// At is [Open] for a Goal that has been located already. It ignores the options that name a Goal.
-func At(home locate.Home, o Options) *Goal {
-	return &Goal{Flow: &cutover.Flow{
-		Place: home.Place, Folder: manifest.Open(home.Place), Registration: home.Registration,
-		Stores: stores.Remembering(), Clock: time.Now, Program: evidence.CurrentEnvironment().Build(),
-		LockWait:  cmp.Or(o.LockTimeout, 30*time.Second),
-		Principal: manifest.Principal(), Actor: o.Actor, Server: pgurl.Conceal(o.Postgres), Tenant: o.Tenant,
-		LoopX: &loopx.Installation{Program: o.LoopX, SkipCheck: o.SkipLoopXCheck, AdmitsSQLite: sqlitestore.AdmittedByLoopX},
-	}}
+func newGoal(home locate.Home, o Options) *Goal {
+	return &Goal{Flow: assemble.Flow(home, assemble.Options{
+		Postgres:       o.Postgres,
+		Tenant:         o.Tenant,
+		Actor:          o.Actor,
+		LoopX:          o.LoopX,
+		SkipLoopXCheck: o.SkipLoopXCheck,
+		LockTimeout:    o.LockTimeout,
+	})}
 }
 
 // Status examines the Goal. A frozen or blocked Goal is not an error: see its Health.

@@ -9,7 +9,7 @@ import (
 )
 
 // Prune is the Request.Command that removes old stores whose commits are all in the authority. Request.Free
-// names them, as [prune.Leftovers] lists them. Without names, the plan includes every store that can be
+// names them, as the command prune lists them. Without names, the plan includes every store that can be
 // removed, and also the original store if the hold rollback_given_up is accepted.
 const Prune = prune.CommandPrune
 

@@ -203,7 +203,7 @@ func newFlowOfCopy(source *cutover.Flow, home locate.Home, server *rehearsal.Ser
 		o.Postgres = server.URL
 		o.Tenant = server.Tenant
 	}
-	flow := At(home, o).Flow
+	flow := newGoal(home, o).Flow
 	flow.Stores = rehearsal.ConfineStores(hook.WithoutFallback(source.Stores), flow.Server)
 	flow.Clock = source.Clock
 	flow.LoopX = source.LoopX.ByTable() // the rehearsal has its own checks

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
 	"github.com/loopx-project/loopx-migrate/internal/goal/request"
@@ -29,8 +30,7 @@ import (
 //	Demand.File     string         the result file of Goal.Rehearse, which a move to PostgreSQL asks for
 type Request = request.Request
 
-// Target is the store that a migration goes to. A [Cutover] also takes the Kind "legacy", which exports the Goal to its
-// Markdown files. Its main fields:
+// Target is the store that a migration goes to. Its main fields:
 //
 //	Kind            authority.Kind  File, SQLite or PostgreSQL; alone it means LoopX's default location
 //	Server, Tenant  string          for PostgreSQL; the defaults are those of the Options
@@ -42,7 +42,7 @@ type Target = request.Target
 //	Reason, Owner  string  why (required), and who accepts it (by default the system user)
 type Acceptance = manifest.Accepted
 
-// The usual values of Request.Command. Package cutover names the others.
+// The usual values of Request.Command.
 const (
 	Cutover  = request.CommandCutover
 	Rollback = request.CommandRollback
@@ -58,11 +58,22 @@ const (
 	Promote = request.CommandPromote
 )
 
-// The values of Target.Kind.
+// The values of Request.Command that repair or administer a Goal, as the commands of those names do.
+const (
+	Adopt       = request.CommandAdopt
+	Project     = cutover.CommandProject
+	Grant       = request.CommandGrant
+	Revoke      = request.CommandRevoke
+	UpgradeHead = request.CommandUpgradeHead
+	Rebind      = request.CommandRebind
+)
+
+// The values of Target.Kind. Only a [Cutover] can go to Markdown.
 const (
 	File       = authority.KindFile
 	SQLite     = authority.KindSQLite
 	PostgreSQL = authority.KindPostgreSQL
+	Markdown   = authority.KindLegacy
 )
 
 // ParseTarget parses a target in the syntax of --to: the name of a kind of store, or a store's URL.
@@ -146,8 +157,14 @@ func (g *Goal) completeRequest(r Request) (_ Request, err error) {
 		}
 		r.Accept[i].Owner = cmp.Or(a.Owner, g.Flow.Principal)
 	}
+	r = withOperationID(r)
+	return r, g.Flow.Validate(r)
+}
+
+// withOperationID gives a preview the id by which its execution can be repeated.
+func withOperationID(r Request) Request {
 	if r.OperationID == "" && !r.Execute {
 		r.OperationID = fmt.Sprintf("op-%016x", rand.Uint64())
 	}
-	return r, g.Flow.Validate(r)
+	return r
 }

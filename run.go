@@ -25,11 +25,11 @@ import (
 
 // Plan is the preview of a request. Its main fields:
 //
-//	MigrationID  string          the migration that it starts or continues
-//	Holds        []hold.Hold     the conditions found, as in Error
-//	Notes        []cutover.Note  remarks and warnings, for people
+//	MigrationID  string  the migration that it starts or continues
+//	Holds        []Hold  the conditions found, as in Error
+//	Notes        []Note  remarks and warnings, for people
 type Plan struct {
-	cutover.Plan
+	PlanDetails
 
 	execute Request // has the plan's digest; zero if the preview was refused
 }
@@ -40,9 +40,9 @@ type Plan struct {
 //	Phase      manifest.Phase         the migration's phase, such as "promoted" or "rolled_back"
 //	Authority  func() authority.Kind  the store that a move ended in
 //	Downtime   func() time.Duration   how long it kept agents from writing
-//	Health     *health.Health        whether agents can work now, as in Status; also set with an error
+//	Health     *Health                whether agents can work now, as in Status; also set with an error
 //	Effect     string                 after an error, what the command has changed; empty for nothing
-//	Next       []states.NextStep    after an error, the requests that recover from it, as in Status
+//	Next       []NextStep             after an error, the requests that recover from it, as in Status
 type Result = cutover.Result
 
 // Preview verifies the Goal and returns what the request would do. It changes nothing.
@@ -53,7 +53,7 @@ func (g *Goal) Preview(ctx context.Context, r Request) (Plan, error) {
 	if result.Plan == nil {
 		return Plan{}, err
 	}
-	plan := Plan{Plan: *result.Plan}
+	plan := Plan{PlanDetails: *result.Plan}
 	plan.Notes = slices.Concat(plan.Notes, result.Notes)
 	if err == nil && len(result.Next) > 0 {
 		plan.execute = result.Next[0].Do

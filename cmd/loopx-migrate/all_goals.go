@@ -167,7 +167,7 @@ func (e *env) newBatch(c *cli.Context, g globals) (d *dialog.Dialog, r request.R
 		}
 	}
 	if r.Command == request.CommandCutover {
-		if r.To, err = migrate.At(locate.Home{}, g.options()).ParseTarget(c.String("to")); err != nil {
+		if r.To, err = g.goalAt(locate.Home{}).ParseTarget(c.String("to")); err != nil {
 			return nil, r, err
 		}
 		if r.To.Kind == authority.KindLegacy {

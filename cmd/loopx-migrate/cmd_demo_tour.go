@@ -9,12 +9,12 @@ import (
 	"slices"
 	"strings"
 
-	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
 	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
 	"github.com/loopx-project/loopx-migrate/internal/cli/serversetup"
+	"github.com/loopx-project/loopx-migrate/internal/engine/assemble"
 	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
 	"github.com/loopx-project/loopx-migrate/internal/goal/demogoal"
@@ -104,7 +104,7 @@ func (d *demoTour) openGoal(dir, id string) error {
 	}
 	d.displayRoot, d.cache = dir, &sharedCache{locationShown: true}
 	d.story = tour.Story{
-		Flow:   migrate.At(home, migrate.Options{}).Flow,
+		Flow:   assemble.Flow(home, assemble.Options{}),
 		Target: request.Target{Kind: authority.KindSQLite},
 	}
 	d.command = d.dialogEnv(d.globals).NewCommand(set.Choice, set)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
@@ -90,6 +89,6 @@ func (e *env) flowOpener(g globals, set *locate.Set) render.Flows {
 		if err != nil {
 			return nil, err
 		}
-		return e.configureGoal(g, migrate.At(home, g.options())).Flow, nil
+		return e.configureGoal(g, g.goalAt(home)).Flow, nil
 	}
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
 	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
@@ -85,7 +84,7 @@ func (e *env) prepareJoin(ctx context.Context, g globals) (join sharing.Join, er
 	join = sharing.Join{
 		LoopX:  g.localLoopX(),
 		Choice: g.Choice,
-		Open:   func(home locate.Home) *cutover.Flow { return e.configureGoal(g, migrate.At(home, g.options())).Flow },
+		Open:   func(home locate.Home) *cutover.Flow { return e.configureGoal(g, g.goalAt(home)).Flow },
 	}
 	if join.Around, err = e.readSurroundings(); err != nil {
 		return join, err

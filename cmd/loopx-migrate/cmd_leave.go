@@ -5,7 +5,6 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
@@ -46,7 +45,7 @@ func (e *env) leave(ctx context.Context, _ *cli.Context, g globals, r request.Re
 // command has removed from the registry, since the flags may now select another Goal, or none.
 func (e *env) findGoalToLeave(g globals, r request.Request) (*cutover.Flow, error) {
 	at := func(place authority.Place) *cutover.Flow {
-		return e.configureGoal(g, migrate.At(locate.Home{Place: place}, g.options())).Flow
+		return e.configureGoal(g, g.goalAt(locate.Home{Place: place})).Flow
 	}
 	root := e.defaultRoot(g)
 	if place, found := sharing.FindEarlierLeave(root, g.GoalID, r); found {

@@ -88,7 +88,7 @@ func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*output.
 	if err != nil {
 		return nil, err
 	}
-	goal := migrate.At(home, g.options())
+	goal := g.goalAt(home)
 	goal.Flow.Stores = e.stores // without the gateway of a joined Goal, which must not get the copies
 	goal.Flow.Clock = e.now
 	goal.Flow.LoopX = g.installation

@@ -132,7 +132,7 @@ func (e *env) warnOfWorkThatNoBackupHas(ctx context.Context, g globals, a *outpu
 	if err != nil {
 		return // without an entry, there is no state file to compare
 	}
-	status, _ := e.configureGoal(g, migrate.At(home, g.options())).Flow.Status(ctx) // an error leaves no such warning
+	status, _ := e.configureGoal(g, g.goalAt(home)).Flow.Status(ctx) // an error leaves no such warning
 	warnings := health.DescribeWorkAtRisk(status.Health)
 	if warnings == nil {
 		return

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/internal/cli/dialog"
+	"github.com/loopx-project/loopx-migrate/internal/engine/assemble"
 	"github.com/loopx-project/loopx-migrate/internal/engine/transfer"
 	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/format/copyrecord"
@@ -91,7 +91,7 @@ func (e *env) chooseCopy(ctx context.Context, g globals, folder string, newest b
 	if err != nil {
 		return "", err
 	}
-	flow := e.configureGoal(g, migrate.At(home, e.optionsWithLocation(g))).Flow
+	flow := e.configureGoal(g, g.goalAt(home)).Flow
 	return transfer.ChooseCopy(login.WithURLs(ctx, flow.Server), flow.Goal(), folder, newest)
 }
 
@@ -186,7 +186,7 @@ func findRestoreSources(
 		}
 		sources[i].Folder = path
 		if owner := findOwnerOfCopies(found, id, copies[id]); owner != nil {
-			g := migrate.At(*owner, migrate.Options{}).Flow.Goal()
+			g := assemble.Flow(*owner, assemble.Options{}).Goal()
 			snapshot, _ := g.Folder.Load() // the selector is enough, unless the Goal is frozen
 			sources[i].Owner = &owner.Registration
 			sources[i].IsInServer = reconcile.IsInServer(g, snapshot.Manifest)

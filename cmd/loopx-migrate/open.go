@@ -10,6 +10,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/coprocess"
 	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
+	"github.com/loopx-project/loopx-migrate/internal/engine/assemble"
 	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/engine/follow"
 	"github.com/loopx-project/loopx-migrate/internal/failure"
@@ -31,7 +32,7 @@ func (e *env) openGoal(g globals) (goal *migrate.Goal, err error) {
 		if err != nil {
 			return nil, err
 		}
-		e.goal = e.configureGoal(g, migrate.At(home, g.options()))
+		e.goal = e.configureGoal(g, g.goalAt(home))
 		return e.goal, nil
 	}
 	o := e.optionsWithLocation(g)
@@ -116,9 +117,15 @@ func (e *env) openFlow(g globals) (*cutover.Flow, error) {
 // disposableFlow returns the engine for a disposable copy of a Goal. No agent works on it, so LoopX does not
 // check it.
 func (e *env) disposableFlow(g globals, h locate.Home) *cutover.Flow {
-	flow := e.configureGoal(g, migrate.At(h, g.options())).Flow
+	flow := e.configureGoal(g, g.goalAt(h)).Flow
 	flow.LoopX = nil
 	return flow
+}
+
+// goalAt is migrate.Open for a Goal that has been located already.
+func (g globals) goalAt(home locate.Home) *migrate.Goal {
+	options := assemble.Options{Postgres: g.postgres, Tenant: g.tenant, Actor: g.actor, LockTimeout: g.lockTimeout}
+	return &migrate.Goal{Flow: assemble.Flow(home, options)}
 }
 
 func (g globals) options() migrate.Options {

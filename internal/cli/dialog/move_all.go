@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/cli/output"
+	"github.com/loopx-project/loopx-migrate/internal/engine/assemble"
 	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
 	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
@@ -243,7 +244,7 @@ func (r *goalRow) updatePlanWithJournalIdentity(ctx context.Context) {
 	if err != nil || plan.Command != request.CommandCutover {
 		return
 	}
-	stores := migrate.At(home, migrate.Options{}).Flow.Goal()
+	stores := assemble.Flow(home, assemble.Options{}).Goal()
 	shared, err := stores.InheritedIdentity(ctx, manifest.Binding{Kind: plan.Target.Kind}, "")
 	if err != nil || shared == "" {
 		return
