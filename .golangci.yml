@@ -78,10 +78,6 @@ linters:
       - linters: [dupword]
         path: internal/store/witness/postgres\.go
         source: '"null, null'
-      # A listed field has the name of its type.
-      - linters: [dupword]
-        path: cutover/type_aliases\.go
-        source: 'Health +Health'
       # Lists of effects name the same one twice in a row.
       - linters: [dupword]
         path: _test\.go|^internal/test/(e2e|crashtest|rig)/

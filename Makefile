@@ -1,7 +1,7 @@
 # For contributors:
 #
 #   make demo          build the program and run its demo; ARGS=--keep leaves Goals to practise on
-#   make test          the ordinary tests; needs only Go. PKG=./internal/engine/cutover and RUN=TestName select some
+#   make test          the ordinary tests; needs only Go. PKG=./fence and RUN=NAME select some
 #   make lint          format, other systems, links, the linters
 #   make check         lint, the ordinary and the slow tests, race and crash-short
 #   make golden        rewrite golden files and generated pages; review the difference
@@ -48,10 +48,12 @@ TAGS := cluster,compat,cost,faultinject,installed,interop,leftovers,live,torture
 export CGO_ENABLED := 0
 RELEASE_GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 # Libraries are compiled once, as for a release. Our own code is compiled many times, and takes half as long without
-# inlining and debug information. The loops over each byte of a history, in authority, keep their inlining.
+# inlining and debug information. The loops over each byte of a history, in authority, canonical and head,
+# keep their inlining.
 MODULE := github.com/loopx-project/loopx-migrate
 export GOFLAGS := $(RELEASE_GOFLAGS) '-gcflags=$(MODULE)/...=-l -dwarf=false' \
-	-gcflags=$(MODULE)/authority/...=-dwarf=false -gcflags=$(MODULE)/internal/canonical=-dwarf=false -gcflags=$(MODULE)/internal/format/head=-dwarf=false
+	-gcflags=$(MODULE)/authority/...=-dwarf=false -gcflags=$(MODULE)/internal/canonical=-dwarf=false \
+	-gcflags=$(MODULE)/internal/format/head=-dwarf=false
 # These measure or show what users have.
 build bench real-size fleet pictures: GOFLAGS := $(RELEASE_GOFLAGS)
 # Without this each process that the race detector watches sleeps a second at its
@@ -81,8 +83,8 @@ interop interop-short: PARALLEL := 4
 
 # Test files under a build tag, and test files that contain a text.
 GREP_TESTS := grep -rl --include='*_test.go' --exclude-dir=testdata --exclude-dir='.?*'
-files_with_tag = $(shell $(GREP_TESTS) -E '^//go:build .*$(1)' .)
-files_with_text = $(shell $(GREP_TESTS) -F '$(1)' .)
+files_with_tag = $(or $(shell $(GREP_TESTS) -E '^//go:build .*$(1)' .),$(error no test has the tag $(1)))
+files_with_text = $(or $(shell $(GREP_TESTS) -F '$(1)' .),$(error no test contains $(1)))
 
 # The folders of those files.
 with_tag = $(sort $(dir $(call files_with_tag,$(1))))

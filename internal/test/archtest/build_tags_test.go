@@ -34,23 +34,3 @@ func TestEveryBuildTagIsVettedAndLinted(t *testing.T) {
 		}
 	}
 }
-
-// A renamed test would leave the race detector's run unnoticed.
-func TestTestsThatTheMakefileNamesExist(t *testing.T) {
-	makefile, err := os.ReadFile(filepath.Join(root, "Makefile"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	list := regexp.MustCompile(`\nCONCURRENT_TESTS := (.*\\\n)*.*`).Find(makefile)
-	names := regexp.MustCompile(`Test\w+`).FindAllString(string(list), -1)
-	if len(names) == 0 {
-		t.Fatal("the Makefile has no CONCURRENT_TESTS")
-	}
-	for _, s := range tree(t) {
-		text := string(s.text)
-		names = slices.DeleteFunc(names, func(name string) bool { return strings.Contains(text, "func "+name+"(") })
-	}
-	if len(names) > 0 {
-		t.Errorf("CONCURRENT_TESTS names tests that do not exist: %v", names)
-	}
-}

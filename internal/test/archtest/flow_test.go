@@ -16,15 +16,19 @@ import (
 
 // What keeps the flow a table that is read in one sitting.
 const (
-	// Kinds of stores are compared where a kind is the subject; the line knows their traits.
-	mayCompareKinds = "side store store/... hold fence export rehearsal cmd/... authority internal/... witness evidence parity coordination legacy canary canary/arms soak manifest bootstrap writer demo answer"
+	// These know a store's traits. Other packages compare kinds of stores, where a kind is the subject.
+	mayNotCompareKinds = `. internal/engine/cutover internal/engine/adopt internal/engine/prune internal/engine/follow
+		internal/engine/grants internal/engine/headchange internal/engine/storecopy internal/status/health
+		internal/status/observe internal/status/preflight internal/status/statefile internal/status/states`
 	// A next line is decided in one place, except for stepsMadeElsewhere.
-	mayMakeSteps = "position"
+	mayMakeSteps = "internal/status/states"
+	nextStep     = module + "/" + mayMakeSteps + ".NextStep"
 )
 
 func TestTheLineKnowsNoKinds(t *testing.T) {
+	requireEachMatches(t, mayNotCompareKinds)
 	for _, p := range packages(t) {
-		if matches(p.name, mayCompareKinds) && !matches(p.name, goal) {
+		if !matches(p.name, mayNotCompareKinds) {
 			continue
 		}
 		for _, file := range p.files {
@@ -57,12 +61,12 @@ func (p *pkg) isKind(e ast.Expr) bool {
 	return ok && strings.HasSuffix(constant.Type().String(), "/authority.Kind")
 }
 
-// stepsMadeElsewhere names the functions that may build a next step, each with the reason why package position cannot.
+// stepsMadeElsewhere names the functions that may build a next step, each with the reason why package states cannot.
 var stepsMadeElsewhere = map[string]string{
 	"migrate.refuseTargetServer":        "only the API compares two databases",
 	"cutover.adviseAfterRefusedLogin":   "the steps depend on a server's answer to this login",
-	"beside.adviseFollowing":            "the step names a replacement server, which only adopt examines",
-	"beside.noCopyLeftError":            "the steps depend on the copies that adopt has searched for",
+	"adopt.adviseFollowing":             "the step names a replacement server, which only adopt examines",
+	"adopt.noCopyLeftError":             "the steps depend on the copies that adopt has searched for",
 	"cutover.buildPreviewResult":        "the step executes its own preview",
 	"cutover.installValidationCommands": "the step repeats its own preview, and accepts each offer",
 	"health.choicesForReturnedServer":   "a server that was given up is no part of the Goal's state",
@@ -83,7 +87,7 @@ func TestNextLinesAreDecidedInOnePlace(t *testing.T) {
 			for function, at := range findStepLiterals(file, p.info) {
 				delete(unused, function)
 				if stepsMadeElsewhere[function] == "" {
-					t.Errorf("%s: %s builds a next step: package position does", p.at(at), function)
+					t.Errorf("%s: %s builds a next step: package states does", p.at(at), function)
 				}
 			}
 		}
@@ -92,7 +96,7 @@ func TestNextLinesAreDecidedInOnePlace(t *testing.T) {
 }
 
 func TestRuleOnNextStepsSeesOffences(t *testing.T) {
-	const text = `package position
+	const text = `package states
 type NextStep struct{}
 type Alias = NextStep
 var global = NextStep{}
@@ -104,12 +108,12 @@ func passedOn(w NextStep) []NextStep { return []NextStep{w} }`
 	file, err := parser.ParseFile(fset, "bad.go", text, 0)
 	require.NoError(t, err)
 	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}}
-	_, err = new(types.Config).Check(module+"/position", fset, []*ast.File{file}, info)
+	_, err = new(types.Config).Check(module+"/internal/status/states", fset, []*ast.File{file}, info)
 	require.NoError(t, err)
 
 	found := slices.Sorted(maps.Keys(findStepLiterals(file, info)))
 
-	assert.Equal(t, []string{"position", "position.aliased", "position.direct", "position.elided"}, found)
+	assert.Equal(t, []string{"states", "states.aliased", "states.direct", "states.elided"}, found)
 }
 
 // findStepLiterals returns where a file builds a NextStep, by PACKAGE.FUNCTION, or by PACKAGE outside functions.
@@ -122,7 +126,7 @@ func findStepLiterals(file *ast.File, info *types.Info) map[string]token.Pos {
 		}
 		for n := range ast.Preorder(decl) {
 			literal, is := n.(*ast.CompositeLit)
-			if is && types.TypeString(types.Unalias(info.Types[literal].Type), nil) == module+"/position.NextStep" {
+			if is && types.TypeString(types.Unalias(info.Types[literal].Type), nil) == nextStep {
 				found[name] = literal.Pos()
 			}
 		}

@@ -21,13 +21,13 @@ var guards = []struct{ guard, reason, functions string }{
 	{"cutover.findRetiredRows", "the rows are as this runtime root fenced them", "cutover.quarantineRetiredRows"},
 
 	// Adoptions.
-	{"beside.planWhichCopyContinues", "every copy is read, and work that the chosen one lacks is a hold",
-		`beside.execute beside.pointSelectorAtChosenCopy beside.installLocalStore beside.quarantineServerCopy
-		beside.unfenceServer beside.writeSelectorAndWriterFence beside.rebuildStore`},
-	{"beside.planAcceptNewIdentity", "the database once had the selector's identity", "beside.updateSelectorIdentity"},
-	{"beside.requireLocalStoresUnused", "the host has no work of its own; a return to a server holds such work instead",
-		"beside.publishServerSelector beside.selectServerAndQuarantineLocalStores"},
-	{"beside.planDisconnectFromServer", "no local store would become the authority", "beside.disconnectHostFromServer"},
+	{"adopt.planWhichCopyContinues", "every copy is read, and work that the chosen one lacks is a hold",
+		`adopt.execute adopt.pointSelectorAtChosenCopy adopt.installLocalStore adopt.quarantineServerCopy
+		adopt.unfenceServer adopt.writeSelectorAndWriterFence adopt.rebuildStore`},
+	{"adopt.planAcceptNewIdentity", "the database once had the selector's identity", "adopt.updateSelectorIdentity"},
+	{"adopt.requireLocalStoresUnused", "the host has no work of its own; a return to a server holds such work instead",
+		"adopt.publishServerSelector adopt.selectServerAndQuarantineLocalStores"},
+	{"adopt.planDisconnectFromServer", "no local store would become the authority", "adopt.disconnectHostFromServer"},
 
 	// Restores, hand-overs and joined hosts.
 	{"transfer.compareHistories", "work that the backup lacks is a hold; a freeze opens no store",

@@ -18,15 +18,17 @@ import (
 // their callers. A name without a dot stands for that method of any type.
 var switches = strings.Fields(`
 	fence.Select fence.Restore fence.Freeze
-	(fence.ColdImport).Lift (side.Endpoint).Unfence LiftFence ReleaseCandidate
-	(side.Endpoint).Retire SetAside internal/recovery/reconcile.Move internal/recovery/transfer.storeFiles
+	(fence.ColdImport).Lift (internal/goal/storeops.Endpoint).Unfence LiftFence ReleaseCandidate
+	(internal/goal/storeops.Endpoint).Retire SetAside internal/status/reconcile.Move
+	internal/engine/transfer.storeFiles
 	undoSteps unfreezeOldStore restoreSourceSelector setNewStoreAside liftLeftoverFence liftFenceFromAuthority
 	republishSelector unfreezeWithoutManifest switchAuthority writeSelectorAndWriterFence`)
 
 // implementSwitches are the packages that carry those calls out, and decide nothing.
-const implementSwitches = "fence side store/... internal/test/..."
+const implementSwitches = "fence internal/goal/storeops internal/goal/stores" + drivers + testSupport
 
 func TestEverySwitchOfStoresHasAGuard(t *testing.T) {
+	requireEachMatches(t, implementSwitches)
 	unguarded := map[string]string{}
 	declared := map[string]bool{}
 	for _, p := range packages(t) {

@@ -9,10 +9,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
 )
 
-// What an adoption accepts, and what a step of package position accepts by itself, speaks of commits
+// What an adoption accepts, and what a step of package states accepts by itself, speaks of commits
 // that may be lost or of which store is the right one. Nobody accepts that by its kind.
 func TestWhatMayLoseCommitsIsAcceptedByRecord(t *testing.T) {
-	accepting := map[string]string{"beside": "addHold", "position": "withAcceptedHold"}
+	accepting := map[string]string{"internal/engine/adopt": "addHold", "internal/status/states": "withAcceptedHold"}
 	var codes []string
 	for _, p := range packages(t) {
 		for _, file := range p.files {

@@ -15,9 +15,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 const module = "github.com/loopx-project/loopx-migrate"
@@ -153,4 +156,25 @@ func matches(name, patterns string) bool {
 		}
 	}
 	return false
+}
+
+// requireEachMatches fails if one of the space-separated patterns covers no package, as happens after a move.
+func requireEachMatches(t *testing.T, lists ...string) {
+	t.Helper()
+	patterns := strings.Fields(strings.Join(lists, " "))
+	require.NotEmpty(t, patterns)
+	for _, pattern := range patterns {
+		isCovered := func(p *pkg) bool { return matches(p.name, pattern) }
+		require.True(t, slices.ContainsFunc(packages(t), isCovered), "%s matches no package", pattern)
+	}
+}
+
+// ownImports returns the packages of this module that p imports, relative to the module.
+func (p *pkg) ownImports() (names []string) {
+	for _, path := range p.imports {
+		if strings.HasPrefix(path, module) {
+			names = append(names, relative(path))
+		}
+	}
+	return names
 }

@@ -22,9 +22,7 @@ import (
 var memberRow = regexp.MustCompile(`^\t(\S.*?)  +(\S.*?)  +\S`)
 
 func TestListedMembersHaveTheirRealNamesAndTypes(t *testing.T) {
-	for _, dir := range []string{".", "cutover"} {
-		assert.NotEmpty(t, requireListedMembers(t, dir), dir)
-	}
+	assert.NotEmpty(t, requireListedMembers(t, "."))
 }
 
 func TestRuleOnListedMembersSeesOffences(t *testing.T) {
@@ -42,39 +40,6 @@ func TestRuleOnListedMembersSeesOffences(t *testing.T) {
 	} {
 		_, err := resolveRow(scope, status, row)
 		assert.ErrorContains(t, err, want, row)
-	}
-}
-
-func TestAliasesOfInternalTypesListTheirMethods(t *testing.T) {
-	checked := 0
-	for _, p := range packages(t) {
-		if len(p.files) == 0 || !isImportable(p.name, p.files[0]) {
-			continue
-		}
-		for _, alias := range exportedAliases(importPackage(t, p.name)) {
-			target, isNamed := alias.Rhs().(*types.Named)
-			if !isNamed || !strings.HasPrefix(target.String(), module+"/internal/") {
-				continue
-			}
-			shown := requireListedMembers(t, p.name)
-			for method := range types.NewMethodSet(types.NewPointer(target)).Methods() {
-				checked++
-				if method.Obj().Exported() && !shown[method.Obj()] {
-					t.Errorf("the comment of %s does not list %s", alias, method.Obj().Name())
-				}
-			}
-		}
-	}
-	assert.NotZero(t, checked)
-}
-
-func TestRootAliasesNamePublicTypesDirectly(t *testing.T) {
-	aliases := exportedAliases(importPackage(t, "."))
-	require.NotEmpty(t, aliases)
-	for _, alias := range aliases {
-		if target := types.Unalias(alias).String(); !strings.Contains(target, "/internal/") {
-			assert.Equal(t, target, alias.Rhs().String(), "%s is an alias of an alias", alias)
-		}
 	}
 }
 

@@ -23,6 +23,9 @@ var (
 	codeConst  = regexp.MustCompile(`^(Reason|Code)[A-Z]`)
 )
 
+// The exported constants of holdPackage are codes.
+const holdPackage = "internal/failure/hold"
+
 // codeUse is a place where the source names a reason code. exit is 0 where that place
 // does not fix the exit status.
 type codeUse struct {
@@ -80,7 +83,7 @@ func (p *pkg) codeUses() (uses []codeUse) {
 				}
 			case *ast.ValueSpec:
 				for i, value := range n.Values {
-					if codeConst.MatchString(n.Names[i].Name) || p.name == "hold" && n.Names[i].IsExported() {
+					if codeConst.MatchString(n.Names[i].Name) || p.name == holdPackage && n.Names[i].IsExported() {
 						add(value, nil)
 					}
 				}
@@ -114,7 +117,7 @@ func (p *pkg) fields(literal *ast.CompositeLit) (names []string, values []ast.Ex
 
 func (p *pkg) exitAmong(values []ast.Expr) int {
 	for _, e := range values {
-		if v := p.info.Types[e]; v.Value != nil && v.Type.String() == module+"/hold.Kind" {
+		if v := p.info.Types[e]; v.Value != nil && v.Type.String() == module+"/internal/failure.Kind" {
 			exit, _ := constant.Int64Val(v.Value)
 			return int(exit)
 		}
@@ -128,16 +131,18 @@ func lastName(e ast.Expr) string {
 }
 
 func TestEveryReasonIsInTheCatalogue(t *testing.T) {
+	const exempt = "internal/text/reason internal/test/fixture internal/test/fixture/nokvtest internal/test/storetest"
+	requireEachMatches(t, exempt, holdPackage)
 	seen := map[string]bool{}
 	for _, p := range packages(t) {
-		if matches(p.name, "internal/failure/reason internal/test/fixture internal/test/fixture/nokvtest store/storetest") {
+		if matches(p.name, exempt) {
 			continue
 		}
 		for _, use := range p.codeUses() {
 			seen[use.code] = true
 			entry, ok := reason.Lookup(use.code)
 			if !ok {
-				t.Errorf("%s: %s (exit %d) is not in internal/failure/reason", use.at, use.code, use.exit)
+				t.Errorf("%s: %s (exit %d) is not in internal/text/reason", use.at, use.code, use.exit)
 			} else if use.exit != 0 && !slices.Contains(entry.Exits, use.exit) {
 				t.Errorf("%s: %s exits with %d; the catalogue says %v", use.at, use.code, use.exit, entry.Exits)
 			}

@@ -30,7 +30,7 @@ var stepsInPlaceOfRemedy = []string{"compareUnlessRetired"}
 func listRaisingPlaces(t *testing.T) map[string][]raisingPlace {
 	places := map[string][]raisingPlace{}
 	for _, p := range packages(t) {
-		if matches(p.name, "fleet fleet/... cmd/loopx-fleet") { // its screens are its own
+		if matches(p.name, "internal/fleet/... cmd/loopx-fleet") { // its screens are its own
 			continue
 		}
 		for _, file := range p.files {
@@ -69,7 +69,7 @@ func (p *pkg) addRaisingPlaces(places map[string][]raisingPlace, function *ast.F
 
 // listRefusalFields returns the fields of a literal refusal, or the arguments of a call that returns one.
 func (p *pkg) listRefusalFields(n ast.Node) (names []string, values []ast.Expr) {
-	const refusal = module + "/hold.Refusal"
+	const refusal = module + "/internal/failure.Refusal"
 	switch n := n.(type) {
 	case *ast.CompositeLit:
 		if types.TypeString(types.Unalias(p.info.Types[n].Type), nil) == refusal {

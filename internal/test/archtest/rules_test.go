@@ -11,22 +11,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-)
 
-func TestImportsFollowTheLayers(t *testing.T) {
-	for _, p := range packages(t) {
-		i := slices.IndexFunc(layers, func(l layer) bool { return matches(p.name, l.packages) })
-		if i < 0 {
-			t.Errorf("%s has no layer: say in layers_test.go what it may import, and why", p.name)
-			continue
-		}
-		for _, path := range p.imports {
-			if strings.HasPrefix(path, module) && !matches(relative(path), layers[i].mayImport) {
-				t.Errorf("%s imports %s: %s", p.name, relative(path), layers[i].reason)
-			}
-		}
-	}
-}
+	"github.com/stretchr/testify/assert"
+)
 
 func TestLibrariesStayWhereTheyBelong(t *testing.T) {
 	for _, p := range packages(t) {
@@ -195,13 +182,29 @@ func TestPolicyHasOneRuleForEachWithItsReason(t *testing.T) {
 		}
 		seen[name] = true
 	}
-	for _, l := range layers {
-		row(l.packages, l.reason)
-	}
 	for _, l := range libraries {
 		row(l.module, l.reason)
 	}
 	for _, e := range slices.Concat(exceptions, loginExceptions) {
 		row(strings.Join([]string{e.pkg, e.file, "exception"}, " "), e.reason)
+	}
+}
+
+// A row that allows what nobody does would go on allowing it unnoticed.
+func TestEveryRowOfThePolicyIsNeeded(t *testing.T) {
+	for _, l := range libraries {
+		for pattern := range strings.FieldsSeq(l.onlyIn) {
+			imports := func(p *pkg) bool {
+				isLibrary := func(path string) bool { return matches(path, l.module+"/...") }
+				return matches(p.name, pattern) && slices.ContainsFunc(p.imports, isLibrary)
+			}
+			assert.True(t, slices.ContainsFunc(packages(t), imports), "%s does not import %s", pattern, l.module)
+		}
+	}
+	for _, e := range slices.Concat(exceptions, loginExceptions) {
+		requireEachMatches(t, e.pkg)
+		if e.file != "" {
+			assert.FileExists(t, filepath.Join(root, e.pkg, e.file))
+		}
 	}
 }

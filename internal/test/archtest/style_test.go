@@ -81,8 +81,12 @@ var cutSentence = regexp.MustCompile(`.*[^.] " ?\+\n\s*"`)
 
 // People search the source for the sentence that they have read.
 func TestEngineMessagesStayInOnePiece(t *testing.T) {
+	const engine = stages + `manifest rehearsal internal/engine/cutover internal/engine/grants internal/engine/headchange
+		internal/engine/storecopy internal/status/health internal/status/observe internal/status/preflight
+		internal/status/statefile`
+	requireEachMatches(t, engine)
 	for _, s := range tree(t) {
-		if s.isTest() || !matches(filepath.Dir(s.path), "cutover manifest rehearsal"+goal+stages) {
+		if s.isTest() || !matches(filepath.Dir(s.path), engine) {
 			continue
 		}
 		for _, cut := range cutSentence.FindAll(s.text, -1) {
@@ -112,23 +116,19 @@ func TestExportedNamesAreDocumented(t *testing.T) {
 	}
 }
 
-func TestPackageCommentsSayWhatIsNotTheAPI(t *testing.T) {
-	const notice = "It is not part of the API."
+func TestEachPackageHasOneCommentThatNamesIt(t *testing.T) {
+	commented := map[string]string{}
 	for _, s := range tree(t) {
-		dir := filepath.Dir(s.path)
-		if s.isTest() || s.file.Doc == nil || !isImportable(dir, s.file) {
+		if s.isTest() || s.file.Doc == nil {
 			continue // TestExportedNamesAreDocumented reports a package without a comment
 		}
-		text := strings.Join(strings.Fields(s.file.Doc.Text()), " ")
-		job, rest, _ := strings.Cut(text, ". ")
-		isAPI := matches(dir, ". fence bootstrap parity export manifest rehearsal")
-		switch {
-		case !strings.HasPrefix(job, "Package "+s.file.Name.Name+" "):
+		dir := filepath.Dir(s.path)
+		if other := commented[dir]; other != "" {
+			t.Errorf("%s and %s both have a package comment", other, s.path)
+		}
+		commented[dir] = s.path
+		if name := s.file.Name.Name; name != "main" && !strings.HasPrefix(s.file.Doc.Text(), "Package "+name+" ") {
 			t.Errorf("%s: the first sentence must name the package and say its job", s.path)
-		case isAPI && strings.Contains(text, notice):
-			t.Errorf("%s: the package is part of the API, but denies it", s.path)
-		case !isAPI && !strings.HasPrefix(rest, notice):
-			t.Errorf("%s: the second sentence must be %q", s.path, notice)
 		}
 	}
 }
