@@ -123,17 +123,7 @@ func buildProgramOfManual(t *testing.T) string {
 	text, _, _ = strings.Cut(text, "```")
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(text), 0o600))
-	// A workspace needs no network, and shares the compiled packages with the tests.
-	for _, args := range [][]string{
-		{"mod", "init", "example.com/mover"},
-		{"work", "init", ".", fixture.Root(t)},
-		{"build", "-buildvcs=false", testlimit.LinkerFlag, "-o", "mover", "."},
-	} {
-		command := exec.Command("go", args...)
-		command.Dir = dir
-		out, err := command.CombinedOutput()
-		require.NoError(t, err, "go %s: %s", args[0], out)
-	}
+	runInOtherModule(t, dir, "build", "-buildvcs=false", testlimit.LinkerFlag, "-o", "mover", ".")
 	return filepath.Join(dir, "mover")
 }
 

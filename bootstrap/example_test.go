@@ -7,36 +7,32 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/loopx-project/loopx-migrate/authority"
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/bootstrap"
-	"github.com/loopx-project/loopx-migrate/internal/store/filestore"
-	"github.com/loopx-project/loopx-migrate/internal/store/sqlitestore"
+	"github.com/loopx-project/loopx-migrate/demo"
 )
 
 // Copy a journal into a new SQLite database, and verify the copy.
 func Example() {
 	ctx := context.Background()
-	dir, err := os.MkdirTemp("", "example-")
+	dir, err := demo.Unpack() // a disposable Goal
 	must(err)
 	defer func() { must(os.RemoveAll(dir)) }()
-	journal := exampleJournal(ctx, dir, "add-1", "claim-1", "complete-1")
-	defer journal.Close()
+	goal, err := migrate.Open(migrate.Options{RuntimeRoot: filepath.Join(dir, "runtime"), LoopX: "none"})
+	must(err)
 
-	path := filepath.Join(dir, "bakery.sqlite")
-	candidate, err := sqlitestore.CreateCandidate(ctx, sqlitestore.CandidateOptions{
-		Path:     path,
-		GoalID:   "bakery",
-		Identity: "sqlite:0123456789abcdef0123456789abcdef",
-	})
+	journal, err := goal.OpenStore(ctx, "journal")
+	must(err)
+	defer journal.Close()
+	url := "sqlite:" + filepath.Join(dir, "copy.sqlite")
+	candidate, err := goal.CreateCandidate(ctx, url)
 	must(err)
 	defer candidate.Close()
-	source, err := bootstrap.Copy(ctx, journal, nil, candidate, func(row authority.Row) {
-		fmt.Println("copying commit", row.Cursor, row.OperationID)
-	})
+	source, err := bootstrap.Copy(ctx, journal, nil, candidate, nil)
 	must(err)
 
 	// Copy does not read back what it wrote. CheckEqual needs an audit of the target.
-	database, err := sqlitestore.Open(sqlitestore.Options{Path: path, GoalID: "bakery"})
+	database, err := goal.OpenStore(ctx, url)
 	must(err)
 	defer database.Close()
 	target, err := database.Audit(ctx, nil, nil)
@@ -44,31 +40,7 @@ func Example() {
 	must(bootstrap.CheckEqual(source, target))
 	fmt.Println("verified", target.Transactions, "commits and", target.Receipts, "receipts")
 
-	// Output:
-	// copying commit 1 add-1
-	// copying commit 2 claim-1
-	// copying commit 3 complete-1
-	// verified 3 commits and 3 receipts
-}
-
-// exampleJournal creates a journal in dir with one commit for each operation id.
-func exampleJournal(ctx context.Context, dir string, operationIDs ...string) *filestore.Store {
-	const identity = "file:0123456789abcdef0123456789abcdef"
-	must(filestore.AdoptIdentity(filestore.IdentityPath(dir), identity))
-	journal, err := filestore.Open(filestore.Options{Dir: dir, GoalID: "bakery"})
-	must(err)
-	var last authority.Applied
-	for _, id := range operationIDs {
-		last, err = journal.Commit(ctx, authority.CommitRequest{
-			Expected:    last.Revision,
-			OperationID: id,
-			Events:      []byte(`[]`),
-			Receipts:    []byte(`[{"status":"applied"}]`),
-			Projection:  fmt.Appendf(nil, `{"goal_id":"bakery","last_operation":%q}`, id),
-		})
-		must(err)
-	}
-	return journal
+	// Output: verified 231 commits and 231 receipts
 }
 
 func must(err error) {

@@ -5,94 +5,65 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"path/filepath"
 	"time"
 
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
+	"github.com/loopx-project/loopx-migrate/demo"
 	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/internal/store/filestore"
 )
 
-const exampleIdentity = "file:0123456789abcdef0123456789abcdef"
-
-// Move the authority of a Goal from Markdown files to a journal. At no point do
-// both take writes.
+// Freeze a Goal, so that no store takes writes, and give it back to its journal.
 func Example() {
 	ctx := context.Background()
-	root, err := os.MkdirTemp("", "example-")
+	dir, err := demo.Unpack() // a disposable Goal
 	must(err)
-	defer func() { must(os.RemoveAll(root)) }()
-	place, err := authority.NewPlace(root, "bakery")
+	defer func() { must(os.RemoveAll(dir)) }()
+	goal, err := migrate.Open(migrate.Options{RuntimeRoot: filepath.Join(dir, "runtime"), LoopX: "none"})
 	must(err)
-	printAuthority(ctx, "at first", place)
+
+	place, err := authority.NewPlace(goal.Found.RuntimeRoot, goal.Found.GoalID)
+	must(err)
+	printAuthority(ctx, "at first", goal, place)
 
 	// Wait for writes in progress, and keep new ones out.
-	locks, err := fence.Lock(ctx, place, fence.LockRequest{
-		Wait:      30 * time.Second,
-		Operation: "example",
-		Legacy:    &fence.LegacyLocks{},
-	})
+	locks, err := fence.Lock(ctx, place, fence.LockRequest{Wait: 30 * time.Second, Operation: "example"})
 	must(err)
-	defer func() { must(locks.Release()) }()
-
-	// Unlike the locks, these outlast a crash. The frozen selector stops writes
-	// to stores, and the writer fence stops those to the Markdown files.
+	// Unlike the locks, the frozen selector outlasts a crash.
 	original := fence.ReadSelector(place).Original()
 	must(fence.Freeze(place, fence.Frozen{MigrationID: "mig-1", FenceID: "f-1", Original: original}))
-	writerFence := fence.ColdImport{OperationID: "op-1", Plan: authority.DigestOf([]byte("plan"))}
-	must(writerFence.Engage(place))
-	printAuthority(ctx, "frozen", place)
+	must(locks.Release())
+	printAuthority(ctx, "frozen", goal, place)
 
-	installJournal(ctx, place)
-	printAuthority(ctx, "installed", place)
-
-	must(fence.Select(place, fence.Selection{
-		Provider:      authority.KindFile,
-		GoalID:        "bakery",
-		StoreIdentity: exampleIdentity,
-	}))
-	printAuthority(ctx, "promoted", place)
+	locks, err = fence.Lock(ctx, place, fence.LockRequest{Wait: 30 * time.Second, Operation: "example"})
+	must(err)
+	must(fence.Restore(place, original))
+	must(locks.Release())
+	printAuthority(ctx, "restored", goal, place)
 
 	// Output:
-	// at first: the authority is legacy
+	// at first: the authority is file
 	// frozen: no authority (migration_frozen)
-	// installed: no authority (migration_frozen)
-	// promoted: the authority is file
+	// restored: the authority is file
 }
 
-func printAuthority(ctx context.Context, when string, place authority.Place) {
-	identify := func(ctx context.Context, _ fence.Selection) (authority.Identity, error) {
-		journal, err := filestore.Open(filestore.Options{Dir: place.FileDir(), GoalID: "bakery"})
-		must(err)
-		defer journal.Close()
-		return journal.Identity(ctx)
+func printAuthority(ctx context.Context, when string, goal *migrate.Goal, place authority.Place) {
+	identify := func(ctx context.Context, selected fence.Selection) (authority.Identity, error) {
+		store, err := goal.OpenStore(ctx, string(selected.Provider))
+		if err != nil {
+			return "", err
+		}
+		defer store.Close()
+		return store.Identity(ctx)
 	}
 	observed, err := fence.Observe(ctx, place, identify)
 	must(err)
-	verdict := observed.Authority()
-	if verdict.Blocked {
+	if verdict := observed.Authority(); verdict.Blocked {
 		fmt.Printf("%s: no authority (%s)\n", when, verdict.Reason)
-		return
+	} else {
+		fmt.Printf("%s: the authority is %s\n", when, verdict.Kind)
 	}
-	fmt.Printf("%s: the authority is %s\n", when, verdict.Kind)
-}
-
-// installJournal stands in for the import. It builds the journal under another
-// name, because the locks keep every writer away from the final one.
-func installJournal(ctx context.Context, place authority.Place) {
-	must(filestore.AdoptIdentity(place.StoreIdentity(), exampleIdentity))
-	staged := place.Journal() + ".staged"
-	options := filestore.Options{GoalID: "bakery"}
-	journal, err := filestore.OpenDocument(staged, place.StoreIdentity(), options)
-	must(err)
-	defer journal.Close()
-	_, err = journal.Commit(ctx, authority.CommitRequest{
-		OperationID: "op-1",
-		Events:      []byte(`[]`),
-		Receipts:    []byte(`[]`),
-		Projection:  []byte(`{"goal_id":"bakery"}`),
-	})
-	must(err)
-	must(os.Rename(staged, place.Journal()))
 }
 
 func must(err error) {

@@ -1,73 +1,80 @@
 package parity_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"log"
 	"os"
 	"path/filepath"
 
+	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/internal/store/filestore"
+	"github.com/loopx-project/loopx-migrate/demo"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
-// Compare three stores that have the same head. One has a different receipt, and
-// the other two show that it is the one at fault.
+// Compare a journal with two copies that have the same head. One has a different receipt, and the other two stores
+// show that it is the one at fault.
 func Example() {
 	ctx := context.Background()
-	dir, err := os.MkdirTemp("", "example-")
+	dir, err := demo.Unpack() // a disposable Goal
 	must(err)
 	defer func() { must(os.RemoveAll(dir)) }()
+	goal, err := migrate.Open(migrate.Options{RuntimeRoot: filepath.Join(dir, "runtime"), LoopX: "none"})
+	must(err)
+
+	replica, edited := "sqlite:"+filepath.Join(dir, "replica.db"), "sqlite:"+filepath.Join(dir, "edited.db")
+	copyJournal(ctx, goal, replica, func(*authority.Row) {})
+	copyJournal(ctx, goal, edited, func(row *authority.Row) {
+		if row.Cursor == 4 {
+			row.Receipts = bytes.Replace(row.Receipts, []byte("harbour-crane"), []byte("another-goal"), 1)
+		}
+	})
 
 	var arms []parity.Arm
-	for _, store := range []struct{ name, receipts string }{
-		{"source", `[{"owner":"ana"}]`},
-		{"replica", `[{"owner":"ana"}]`},
-		{"edited", `[{"owner":"ben"}]`},
-	} {
-		journal := exampleJournal(ctx, filepath.Join(dir, store.name), store.receipts)
-		defer journal.Close()
-		view, err := journal.View(ctx)
+	for _, url := range []string{"journal", replica, edited} {
+		store, err := goal.OpenStore(ctx, url)
+		must(err)
+		defer store.Close()
+		view, err := store.View(ctx)
 		must(err)
 		defer view.Close()
-		arms = append(arms, parity.Arm{Name: store.name, View: view, CheckCommit: journal.CheckCommit})
+		arms = append(arms, parity.Arm{Name: filepath.Base(url), View: view, CheckCommit: store.CheckCommit})
 	}
 
 	report, err := parity.Compare(ctx, arms[:2], parity.Options{})
 	must(err)
-	fmt.Println("source and replica:", report.Verdict)
+	fmt.Println("journal and replica:", report.Verdict)
 
 	report, err = parity.Compare(ctx, arms, parity.Options{})
 	must(err)
 	fmt.Println("all three:", report.Verdict)
 	fmt.Println("heads:", report.Check(parity.CheckHead).Outcome)
 	first := report.Check(parity.CheckReceipts).Differences[0]
-	fmt.Printf("arm %q differs in commit %s (%s) at %s\n",
-		first.Arm, first.Cursor, first.OperationID, first.Field)
+	fmt.Printf("arm %q differs in commit %s at %s\n", first.Arm, first.Cursor, first.Field)
 
 	// Output:
-	// source and replica: qualified
+	// journal and replica: qualified
 	// all three: drifted
 	// heads: equal
-	// arm "edited" differs in commit 1 (claim-1) at receipts[0].owner
+	// arm "edited.db" differs in commit 4 at receipts[0].goal_id
 }
 
-// exampleJournal creates a journal in dir whose only commit has the given receipts.
-func exampleJournal(ctx context.Context, dir, receipts string) *filestore.Store {
-	must(os.Mkdir(dir, 0o700))
-	const identity = "file:0123456789abcdef0123456789abcdef"
-	must(filestore.AdoptIdentity(filestore.IdentityPath(dir), identity))
-	journal, err := filestore.Open(filestore.Options{Dir: dir, GoalID: "bakery"})
+// copyJournal copies the Goal's journal into a new store, and passes each commit through edit.
+func copyJournal(ctx context.Context, goal *migrate.Goal, url string, edit func(*authority.Row)) {
+	journal, err := goal.OpenStore(ctx, "journal")
 	must(err)
-	_, err = journal.Commit(ctx, authority.CommitRequest{
-		OperationID: "claim-1",
-		Events:      []byte(`[]`),
-		Receipts:    []byte(receipts),
-		Projection:  []byte(`{"goal_id":"bakery","leases":[],"todos":[]}`),
+	defer journal.Close()
+	candidate, err := goal.CreateCandidate(ctx, url)
+	must(err)
+	defer candidate.Close()
+	_, err = journal.Audit(ctx, nil, func(row authority.Row) error {
+		edit(&row)
+		return candidate.Append(ctx, row)
 	})
 	must(err)
-	return journal
+	must(candidate.Seal(ctx))
 }
 
 func must(err error) {
