@@ -29,9 +29,9 @@ func AdoptAll(ctx context.Context, goals []*Goal, r Request) (*Adoptions, error)
 	r.Command = Adopt
 	r, err := goals[0].completeRequest(r)
 	if err != nil {
-		return nil, asAPIError(err)
+		return nil, failure.Ensure(err)
 	}
 	ctx = login.WithURLs(ctx, goals[0].Flow.Server, r.To.Server)
 	all, err := adopt.RunAll(ctx, ids, func(id string) (*Flow, error) { return flows[id], nil }, r)
-	return all, asAPIError(err)
+	return all, failure.Ensure(err)
 }

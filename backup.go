@@ -8,6 +8,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/goal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
 )
 
@@ -25,23 +26,23 @@ func OpenBackup(ctx context.Context, path string, o Options) (*Goal, error) {
 	if o.LockTimeout < 0 {
 		return nil, failure.Refuse(failure.KindUsage, "flag_value", "LockTimeout must not be negative")
 	}
-	if err := checkServer(pgurl.Conceal(o.Postgres)); err != nil {
-		return nil, asAPIError(err)
+	if err := stores.CheckServerURL(pgurl.Conceal(o.Postgres)); err != nil {
+		return nil, failure.Ensure(err)
 	}
 	around, err := o.environment()
 	if err != nil {
-		return nil, asAPIError(err)
+		return nil, failure.Ensure(err)
 	}
 	if path, err = backup.Abs(path); err != nil {
-		return nil, asAPIError(err)
+		return nil, failure.Ensure(err)
 	}
 	file, err := openBackupFile(ctx, path)
 	if err != nil {
-		return nil, asAPIError(err)
+		return nil, failure.Ensure(err)
 	}
 	home, err := transfer.Locate(file, locate.Choice{GoalID: o.GoalID, Registry: o.Registry, RuntimeRoot: o.RuntimeRoot, StateFile: o.StateFile}, around)
 	if err != nil {
-		return nil, asAPIError(err)
+		return nil, failure.Ensure(err)
 	}
 	goal := newGoal(home, o)
 	goal.backup, goal.Found = file, locate.Choice{GoalID: home.Place.GoalID(), Registry: home.Registration.Path, RuntimeRoot: home.Place.Root()}

@@ -134,8 +134,8 @@ func Open(o Options) (*Goal, error) {
 	if o.LockTimeout < 0 {
 		return nil, failure.Refuse(failure.KindUsage, "flag_value", "LockTimeout must not be negative")
 	}
-	if err := checkServer(pgurl.Conceal(o.Postgres)); err != nil {
-		return nil, asAPIError(err)
+	if err := stores.CheckServerURL(pgurl.Conceal(o.Postgres)); err != nil {
+		return nil, failure.Ensure(err)
 	}
 	set, home, err := o.locateGoal()
 	if project := o.enclosingRegistry(); err != nil && project != "" {
@@ -148,7 +148,7 @@ func Open(o Options) (*Goal, error) {
 		return nil, &Error{Kind: failure.KindUsage, Reason: locate.GoalOpen, Sentence: "GoalID must name one Goal", Err: several}
 	}
 	if err != nil {
-		return nil, asAPIError(err)
+		return nil, failure.Ensure(err)
 	}
 	goal := newGoal(home, o)
 	goal.Found = set.Choice
@@ -225,7 +225,7 @@ func (g *Goal) status(ctx context.Context, examine func(*cutover.Flow, context.C
 		return s, nil
 	}
 	s, err := health.AtOneMoment(reconcile.WithBriefWaits(ctx), flow.Place, examineAndRecord)
-	return s, asAPIError(err)
+	return s, failure.Ensure(err)
 }
 
 // allowHookLogin lets the flow of a reading command fall back to the hook's login, unless the caller has given a URL
@@ -234,12 +234,4 @@ func (g *Goal) allowHookLogin(flow *cutover.Flow) {
 	if _, isDefault := g.Flow.Stores.(stores.Opener); isDefault && flow.Server == "" {
 		flow.Stores = hook.CurrentUser().WithFallback(flow.Stores, login.Read)
 	}
-}
-
-// asAPIError converts an error so that it matches *Error, keeping its cause.
-func asAPIError(err error) error {
-	if _, is := errors.AsType[*Error](err); is || err == nil {
-		return err
-	}
-	return failure.AsRefusal(err)
 }

@@ -87,7 +87,7 @@ func (g *Goal) ParseTarget(text string) (Target, error) {
 	}
 	at, err := stores.Parse(text)
 	if err = cmp.Or(err, hold.Selectable(at.Kind)); err != nil {
-		return Target{}, asAPIError(err)
+		return Target{}, failure.Ensure(err)
 	}
 	if at.Server != "" {
 		return Target{Kind: at.Kind, Server: at.Server, Tenant: g.Flow.Tenant}, nil
@@ -97,7 +97,7 @@ func (g *Goal) ParseTarget(text string) (Target, error) {
 	if ref.Path == place.Database() || ref.Path == place.Journal() {
 		ref.Path = "" // the default location, however it was spelled
 	}
-	return Target{Kind: at.Kind, Path: ref.Path}, asAPIError(err)
+	return Target{Kind: at.Kind, Path: ref.Path}, failure.Ensure(err)
 }
 
 func (g *Goal) completeTarget(t Target) (Target, error) {
@@ -115,18 +115,7 @@ func (g *Goal) completeTarget(t Target) (Target, error) {
 		return t, failure.Refuse(failure.KindUsage, "store_url_invalid",
 			"no PostgreSQL server is configured: set LOOPX_MIGRATE_POSTGRES to its URL, which may have a password, or give --to postgres://HOST/DATABASE without one")
 	}
-	return t, checkServer(t.Server)
-}
-
-func checkServer(url string) error {
-	if url == "" {
-		return nil
-	}
-	at, err := stores.Parse(url)
-	if err == nil && at.Server == "" {
-		return failure.Refuse(failure.KindUsage, "store_url_invalid", "a PostgreSQL server is named as postgres://HOST/DATABASE")
-	}
-	return err
+	return t, stores.CheckServerURL(t.Server)
 }
 
 // completeRequest fills in the defaults of a request and validates it.

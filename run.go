@@ -76,7 +76,7 @@ func (g *Goal) Execute(ctx context.Context, plan Plan) (Result, error) {
 func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 	r, err := g.completeRequest(r)
 	if err != nil {
-		return Result{}, asAPIError(err)
+		return Result{}, failure.Ensure(err)
 	}
 	ctx = login.WithURLs(ctx, g.Flow.Server, r.To.Server)
 	if g.guess != nil && preflight.RuleOf(r).Goal == preflight.Refuse {
@@ -118,7 +118,7 @@ func (g *Goal) Run(ctx context.Context, r Request) (Result, error) {
 			result.Notes = append(result.Notes, cutover.Note(note))
 		}
 	}
-	return result, asAPIError(err)
+	return result, failure.Ensure(err)
 }
 
 // checkForHiddenStore refuses a request if the registry leads away from the Goal's store. Markdown files that may be
@@ -152,7 +152,7 @@ func refuseTargetServer(ctx context.Context, flow *cutover.Flow, r Request, err 
 	if seen, unread := flow.ReadState(ctx); unread == nil && seen.Observation.SelectedErr == nil {
 		result, err = flow.Conclude(ctx, r, result, err)
 	}
-	return result, asAPIError(err)
+	return result, failure.Ensure(err)
 }
 
 // flowWithConnectionPool returns a copy of the flow for one command, with a connection pool that release closes.

@@ -22,10 +22,10 @@ import (
 func (g *Goal) OpenStore(ctx context.Context, store string) (authority.History, error) {
 	ref, err := g.locateSource(ctx, store)
 	if err != nil {
-		return nil, asAPIError(err)
+		return nil, failure.Ensure(err)
 	}
 	history, err := g.Flow.Stores.Open(ctx, ref)
-	return history, asAPIError(err)
+	return history, failure.Ensure(err)
 }
 
 // CreateCandidate creates an empty store for bootstrap.Copy, at a URL such as "sqlite:copy.db" or "journal:copy.json".
@@ -44,10 +44,10 @@ func (g *Goal) CreateCandidate(ctx context.Context, url string) (authority.Candi
 		ref.Identity, err = g.Flow.Goal().CopyIdentity(ctx, ref, rand.Text())
 	}
 	if err != nil {
-		return nil, asAPIError(err)
+		return nil, failure.Ensure(err)
 	}
 	candidate, err := g.Flow.Stores.Candidate(ctx, ref)
-	return candidate, asAPIError(err)
+	return candidate, failure.Ensure(err)
 }
 
 // CopyAlone previews a verified copy of one store into another, outside any migration, or executes it if the request
@@ -56,7 +56,7 @@ func (g *Goal) CreateCandidate(ctx context.Context, url string) (authority.Candi
 func (g *Goal) CopyAlone(ctx context.Context, r Request, from, to string) (Result, error) {
 	target, err := g.locateCopy(to)
 	if err != nil {
-		return Result{}, asAPIError(err)
+		return Result{}, failure.Ensure(err)
 	}
 	r.Command, r.To = Import, Target{Kind: target.Kind, Path: target.Path}
 	return g.copyHistory(ctx, r, from, func(flow *Flow, r Request, source driver.Ref) (Result, error) {
@@ -68,7 +68,7 @@ func (g *Goal) CopyAlone(ctx context.Context, r Request, from, to string) (Resul
 func (g *Goal) ExportArchive(ctx context.Context, r Request, from, path string) (Result, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
-		return Result{}, asAPIError(err)
+		return Result{}, failure.Ensure(err)
 	}
 	r.Command = Export
 	return g.copyHistory(ctx, r, from, func(flow *Flow, r Request, source driver.Ref) (Result, error) {
@@ -84,16 +84,16 @@ func (g *Goal) copyHistory(
 ) (Result, error) {
 	source, err := g.locateSource(ctx, from)
 	if err != nil {
-		return Result{}, asAPIError(err)
+		return Result{}, failure.Ensure(err)
 	}
 	flow, release := g.flowWithConnectionPool()
 	defer release()
 	r = withOperationID(r)
 	if err := flow.Permitted(login.WithURLs(ctx, flow.Server), r); err != nil {
-		return Result{}, asAPIError(err)
+		return Result{}, failure.Ensure(err)
 	}
 	result, err := run(flow, r, source)
-	return result, asAPIError(err)
+	return result, failure.Ensure(err)
 }
 
 // locateSource resolves the name or the URL of a store that is to be read.

@@ -25,20 +25,21 @@ type UnusableArmError struct {
 func (e UnusableArmError) Unwrap() error { return e.Refusal }
 
 // ParseArm returns the kind of store that an arm's name means.
-func ParseArm(name string, names reason.OptionNames) (authority.Kind, error) {
+func ParseArm(ctx context.Context, name string) (authority.Kind, error) {
 	if kind, known := storename.ParseKind(name); known {
 		return kind, nil
 	}
 	return "", failure.Refuse(failure.KindUsage, "flag_value",
-		"there is no arm %q; %s takes markdown, journal, sqlite, postgresql and nokv:WORKBENCH", name, names.Arms)
+		"there is no arm %q; %s takes markdown, journal, sqlite, postgresql and nokv:WORKBENCH",
+		name, reason.Options(ctx).Arms)
 }
 
-// ChooseArms returns the arms for a source: the named ones, or else a journal and SQLite. A source in PostgreSQL is
+// chooseArms returns the arms for a source: the named ones, or else a journal and SQLite. A source in PostgreSQL is
 // always among them, so that a server is provided for its copies.
-func ChooseArms(ctx context.Context, source *cutover.Flow, named []authority.Kind) (arms []authority.Kind, err error) {
+func chooseArms(ctx context.Context, source *cutover.Flow, named []authority.Kind) (arms []authority.Kind, err error) {
 	for _, kind := range named {
 		if kind != authority.KindNoKV {
-			if kind, err = ParseArm(string(kind), reason.Options(ctx)); err != nil {
+			if kind, err = ParseArm(ctx, string(kind)); err != nil {
 				return nil, err
 			}
 		}
@@ -124,9 +125,9 @@ func findSourceKind(ctx context.Context, place authority.Place) authority.Kind {
 	return observed.Authority().Kind
 }
 
-// ChooseLoopX returns the LoopX to run on the copies, or nil for none. One that was named is returned even if it was
+// chooseLoopX returns the LoopX to run on the copies, or nil for none. One that was named is returned even if it was
 // not found, so that the rehearsal fails.
-func ChooseLoopX(ctx context.Context, source *cutover.Flow) (*Program, error) {
+func chooseLoopX(ctx context.Context, source *cutover.Flow) (*loopXProgram, error) {
 	installed := source.LoopX
 	if installed.SkipCheck || installed.Program == loopx.None || source.Registration.Path == "" {
 		return nil, nil
@@ -135,5 +136,5 @@ func ChooseLoopX(ctx context.Context, source *cutover.Flow) (*Program, error) {
 		return nil, err
 	}
 	path := cmp.Or(installed.Program, "loopx")
-	return &Program{Path: path, Search: installed.Search, Patience: installed.Timeout}, nil
+	return &loopXProgram{Path: path, Search: installed.Search, Patience: installed.Timeout}, nil
 }

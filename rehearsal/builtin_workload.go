@@ -85,7 +85,7 @@ func (b *workloadBuilder) addOperation(o Operation) string {
 
 // addCommand adds an agent's command and returns its operation id. with is the JSON of the command's other
 // fields, without braces.
-func (b *workloadBuilder) addCommand(agent string, verb coordination.Verb, todo, with string) string {
+func (b *workloadBuilder) addCommand(agent string, verb Verb, todo, with string) string {
 	o := Operation{Verb: verb, Agent: agent, TodoID: todo}
 	if with != "" {
 		o.With = json.RawMessage("{" + with + "}")

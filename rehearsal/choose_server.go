@@ -17,17 +17,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-var servers = Servers{
+var servers = serverChooser{
 	Locate: func(ctx context.Context, url string) (DatabaseIdentity, error) {
 		at, err := pgstore.Locate(ctx, pgstore.Server{DSN: url})
 		return DatabaseIdentity(at), err
 	},
 }
 
-// NewGuard returns the guard of the locations that no copy may use: the paths and stores in production, the source's
+// guardProduction returns the guard of the locations that no copy may use: the paths and stores in production, the source's
 // configured server, and the server that an earlier migration of the Goal recorded. It connects to those servers only
 // if a server was given for the copies, since a private one cannot be production.
-func NewGuard(ctx context.Context, source *cutover.Flow, production []string, given string) (*Guard, error) {
+func guardProduction(ctx context.Context, source *cutover.Flow, production []string, given string) (*Guard, error) {
 	guard := &Guard{}
 	urls := []string{source.Server}
 	for _, place := range production {
@@ -59,42 +59,39 @@ func NewGuard(ctx context.Context, source *cutover.Flow, production []string, gi
 }
 
 // ServerError is a fault of the server that was given for the copies, as opposed to a production server.
-type ServerError struct {
-	*failure.Refusal
-	Cause diagnosis.Cause
-}
+type ServerError struct{ *failure.Refusal }
 
 // Unwrap returns the refusal.
 func (e ServerError) Unwrap() error { return e.Refusal }
 
-// SetServer sets the server for the PostgreSQL arm, if there is one: the given server, or else a new private one. The
+// setServer sets the server for the PostgreSQL arm, if there is one: the given server, or else a new private one. The
 // caller calls stop, also after an error.
-func SetServer(
+func setServer(
 	ctx context.Context,
 	source *cutover.Flow,
-	config *Config,
+	config *settings,
 	given string,
-) (_ Deviations, stop func() error, err error) {
+) (_ serverDeviations, stop func() error, err error) {
 	stop = func() error { return nil }
 	names := reason.Options(ctx)
 	isWanted := slices.Contains(config.Arms, authority.KindPostgreSQL)
 	switch {
 	case !isWanted && given != "":
-		return Deviations{}, stop, failure.Refuse(failure.KindUsage, "flag_without_effect",
+		return serverDeviations{}, stop, failure.Refuse(failure.KindUsage, "flag_without_effect",
 			"%s goes with %s postgresql only", names.Server, names.Arms)
 	case !isWanted:
-		return Deviations{}, stop, nil
+		return serverDeviations{}, stop, nil
 	}
 	private := &privateServer{source: source, config: config}
-	available := Servers{Locate: servers.Locate, Start: private.start}
+	available := serverChooser{Locate: servers.Locate, Start: private.start}
 	config.Server, stop, err = available.Choose(ctx, given, config.ID)
 	if given == "" {
-		return private.Deviations, stop, err
+		return private.serverDeviations, stop, err
 	}
 	if err == nil {
 		_, err = pgstore.InstalledIdentity(ctx, pgstore.Server{DSN: given})
 	}
-	return Deviations{}, stop, blameGivenServer(err, names)
+	return serverDeviations{}, stop, blameGivenServer(err, names)
 }
 
 func blameGivenServer(err error, names reason.OptionNames) error {
@@ -104,5 +101,5 @@ func blameGivenServer(err error, names reason.OptionNames) error {
 	}
 	refusal := *failure.AsRefusal(err)
 	refusal.Sentence = names.Server + " cannot be used: " + cause.What
-	return ServerError{&refusal, cause}
+	return ServerError{&refusal}
 }

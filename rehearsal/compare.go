@@ -9,6 +9,7 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/independent"
 	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
@@ -365,12 +366,12 @@ func (r *run) runIndependentReaders(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var arms []WitnessArm
+	var arms []independent.Arm
 	for _, a := range r.healthyArms() {
 		if a.role == copyOnly {
 			continue
 		}
-		arm := WitnessArm{
+		arm := independent.Arm{
 			Name: a.name,
 			Ref:  r.storeRef(a.goalCopy, a.kind, driver.AccessReadOnly),
 		}

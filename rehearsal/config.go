@@ -19,9 +19,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/store/progress"
 )
 
-// Config configures a rehearsal. Place, Stores, Flow and Arms are required. The method Goal.Rehearse of the root
-// package builds a whole Config from an opened Goal.
-type Config struct {
+// settings are what a rehearsal runs with: its Options, resolved for one Goal.
+type settings struct {
 	// Place and Registration locate the source, which is only read.
 	Place        authority.Place
 	Registration fence.Registration
@@ -30,7 +29,7 @@ type Config struct {
 	// SourceServer is the URL of a source in PostgreSQL. If it is empty, the URL from the source's
 	// migration folder is used.
 	SourceServer string
-	// Flow returns the migration engine for a copy, acting as the user who runs the rehearsal; see the example.
+	// Flow returns the migration engine for a copy, acting as the user who runs the rehearsal.
 	// Run refuses an engine with another Place or Folder, or with the source's state file or registry.
 	Flow  func(place authority.Place, registration fence.Registration) (*cutover.Flow, error)
 	Clock func() time.Time // nil means time.Now
@@ -41,14 +40,14 @@ type Config struct {
 	// authority.KindLegacy adds Markdown files that are rendered from its head.
 	Arms []authority.Kind
 	// Server is the disposable server for a PostgreSQL arm; nil if there is none.
-	Server *Server
+	Server *disposableServer
 	// Database opens a pool of pgx connections to that server, on which LoopX's own PostgreSQL adapter
 	// runs its statements. If it is nil, the gateway is checked instead of the adapter.
 	Database func(url string) (*sql.DB, error)
 	// NoKV is the workbench for a NoKV arm; nil if there is none.
 	NoKV *Workbench
 	// Guard names production data, to which Run adds the source's files. It is required with a Server that
-	// [Servers.Choose] has not started, because only the caller knows the production databases.
+	// [serverChooser.Choose] has not started, because only the caller knows the production databases.
 	Guard *Guard
 	// Workload builds the operations that run on every arm, given the source. The default is [FromHead] with
 	// [DefaultOperations].
@@ -64,19 +63,19 @@ type Config struct {
 	Output string
 	Watch  func(progress.Report)
 	// LoopX is run on copies of the arms; nil skips those checks.
-	LoopX *Program
+	LoopX *loopXProgram
 	// Strict sends LoopX all the requests that it must refuse, instead of the most important ones. Run then
 	// refuses arms on which it knows that LoopX cannot be checked.
 	Strict bool
-	// Witness verifies the arms a second time, with independent code; see [Readers]. Without one, the rehearsal is
+	// Witness verifies the arms a second time, with independent code. Without one, the rehearsal is
 	// incomplete.
-	Witness Witness
+	Witness witnessReader
 	// Environment describes the build, which a promotion compares with its own. The default is this build.
 	Environment evidence.Environment
 }
 
-// Server is a disposable tenant in a database server. [Servers.Choose] returns one.
-type Server struct {
+// disposableServer is a disposable tenant in a database server. [serverChooser.Choose] returns one.
+type disposableServer struct {
 	URL    string           // without a password; required
 	Tenant string           // the default is the rehearsal's ID
 	At     DatabaseIdentity // required if the Guard has Servers
@@ -89,49 +88,16 @@ func omittedError(user, omitted string) error {
 	return failure.Refuse(failure.KindUsage, "usage", "%s needs %s", user, omitted)
 }
 
-// validate refuses a Config that lacks a required field.
-func (c *Config) validate() error {
-	var omitted string
-	switch {
-	case c.Place == authority.Place{}:
-		omitted = "Config.Place"
-	case c.Stores == nil:
-		omitted = "Config.Stores"
-	case c.Flow == nil:
-		omitted = "Config.Flow"
-	case len(c.Arms) == 0:
-		return failure.Refuse(failure.KindUsage, "arm_required", "a rehearsal needs Config.Arms")
-	case c.Strict && c.LoopX == nil:
-		omitted = "Config.LoopX to be strict"
-	case c.LoopX != nil && cmp.Or(c.LoopX.Registry, c.Registration.Path) == "":
-		omitted = "Config.LoopX.Registry to run LoopX"
-	case slices.Contains(c.Arms, authority.KindNoKV) && (c.NoKV == nil || c.NoKV.Name == "" || c.NoKV.Config == ""):
-		omitted = "Config.NoKV, with Name and Config, for a NoKV arm"
-	case c.Server == nil || c.Server.private:
-		return nil
-	case c.Server.URL == "" && !c.needsServer():
-		return nil
-	case c.Server.URL == "":
-		omitted = "Config.Server.URL"
-	case c.Guard == nil:
-		omitted = "Config.Guard, to tell the given server from the production databases"
-	case len(c.Guard.Servers) > 0 && c.Server.At == DatabaseIdentity{}:
-		omitted = "Config.Server.At, to tell the given server from the production databases"
-	default:
-		return nil
+// validate refuses an arm that lacks its settings.
+func (c *settings) validate() error {
+	if slices.Contains(c.Arms, authority.KindNoKV) && (c.NoKV == nil || c.NoKV.Name == "" || c.NoKV.Config == "") {
+		return omittedError("a rehearsal", "Options.NoKV, with Name and Config, for a NoKV arm")
 	}
-	return omittedError("a rehearsal", omitted)
+	return nil
 }
 
-// needsServer reports whether an arm or the source is in PostgreSQL.
-func (c *Config) needsServer() bool {
-	source := fence.ReadSelector(c.Place).Selection
-	isInServer := source != nil && source.Provider == authority.KindPostgreSQL
-	return isInServer || slices.Contains(c.Arms, authority.KindPostgreSQL)
-}
-
-// setDefaults fills in the optional fields. It changes nothing that the caller's Config points to.
-func (c *Config) setDefaults() (err error) {
+// setDefaults fills in the optional fields. It changes nothing that the caller's value points to.
+func (c *settings) setDefaults() (err error) {
 	c.Clock = orSystemClock(c.Clock)
 	c.ID = cmp.Or(c.ID, fmt.Sprintf("reh-%016x", rand.Uint64()))
 	c.Guard = cmp.Or(c.Guard, &Guard{})

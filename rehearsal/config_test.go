@@ -16,44 +16,17 @@ import (
 	"github.com/loopx-project/loopx-migrate/fence"
 	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/independent"
 	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
-	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 )
 
-func TestRunNamesAnOmittedField(t *testing.T) {
-	nowhere := "postgres:///loopx?host=" + t.TempDir()
-	for field, omit := range map[string]func(*rehearsal.Config){
-		"Place":          func(c *rehearsal.Config) { c.Place = authority.Place{} },
-		"Stores":         func(c *rehearsal.Config) { c.Stores = nil },
-		"Flow":           func(c *rehearsal.Config) { c.Flow = nil },
-		"Arms":           func(c *rehearsal.Config) { c.Arms = nil },
-		"NoKV":           func(c *rehearsal.Config) { c.Arms = append(c.Arms, authority.KindNoKV) },
-		"LoopX.Registry": func(c *rehearsal.Config) { c.LoopX = &rehearsal.Program{} },
-		"Server.URL": func(c *rehearsal.Config) {
-			c.Server = &rehearsal.Server{}
-			c.Arms = append(c.Arms, authority.KindPostgreSQL)
-		},
-		"Guard": func(c *rehearsal.Config) {
-			c.Server = &rehearsal.Server{URL: nowhere}
-			c.Guard = nil
-		},
-		"Server.At": func(c *rehearsal.Config) {
-			c.Server = &rehearsal.Server{URL: nowhere}
-			c.Guard.Servers = []rehearsal.DatabaseIdentity{{System: "1", Database: "1:loopx"}}
-		},
-	} {
-		t.Run(field, func(t *testing.T) {
-			s := newTestSetup(t, authority.KindSQLite)
-			omit(&s.config)
+func TestArmOfNoKVNeedsItsWorkbench(t *testing.T) {
+	_, err := newTestSetup(t, authority.KindNoKV).run(t.Context())
 
-			_, err := s.run(t.Context())
-
-			assert.ErrorContains(t, err, "needs Config."+field)
-		})
-	}
+	assert.ErrorContains(t, err, "needs Options.NoKV")
 }
 
 func TestLocalArmsNeedNoServerURL(t *testing.T) {
@@ -67,15 +40,8 @@ func TestLocalArmsNeedNoServerURL(t *testing.T) {
 }
 
 func TestOmittedDependenciesAreNamed(t *testing.T) {
-	nowhere := "postgres:///loopx?host=" + t.TempDir()
-
-	_, err := rehearsal.Readers{}.Testify(t.Context(), nil)
-	assert.ErrorContains(t, err, "Readers.History")
-	_, err = rehearsal.Readers{}.Compare(t.Context(), driver.Ref{}, driver.Ref{})
-	assert.ErrorContains(t, err, "Readers.Stores")
-	_, _, err = rehearsal.Servers{}.Choose(t.Context(), nowhere, "copies")
-	assert.ErrorContains(t, err, "Servers.Locate")
-	assert.ErrorContains(t, rehearsal.Servers{}.Forbid(t.Context(), nil, []string{nowhere}), "Guard")
+	_, err := rehearsal.Run(t.Context(), nil, rehearsal.Options{})
+	assert.ErrorContains(t, err, "the Flow of a Goal")
 	_, err = rehearsal.Recorded(t.Context(), nil, 1, time.Now())
 	assert.ErrorContains(t, err, "a store")
 	assert.ErrorContains(t, rehearsal.Save(nil, filepath.Join(t.TempDir(), "result.json")), "a result")
@@ -87,12 +53,12 @@ func TestRehearsalWithDefaultsCountsForAPromotion_Slow(t *testing.T) {
 	t.Chdir(s.root) // the copies must not be made here, and the guard must not look for them here
 	stores := stores.Opener{}
 
-	report, _, err := rehearsal.Run(t.Context(), rehearsal.Config{
+	report, _, err := rehearsal.RunWithConfig(t.Context(), rehearsal.Config{
 		Place:   s.config.Place,
 		Stores:  stores,
 		Flow:    s.newFlow,
 		Arms:    []authority.Kind{authority.KindSQLite},
-		Witness: rehearsal.Readers{Stores: stores, History: stores.Witness},
+		Witness: independent.Readers{Stores: stores},
 	})
 
 	require.NoError(t, err)

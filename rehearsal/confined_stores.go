@@ -8,9 +8,9 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 )
 
-// ConfineStores returns stores that open and query no database but the one at url, and none if url is empty. A copy
+// confineStores returns stores that open and query no database but the one at url, and none if url is empty. A copy
 // of a Goal can learn production's addresses from the hook, and from its list of the servers that were given up.
-func ConfineStores(stores driver.Drivers, url string) driver.Drivers {
+func confineStores(stores driver.Drivers, url string) driver.Drivers {
 	return confinedStores{stores, url}
 }
 

@@ -13,10 +13,10 @@ func (r *run) openFlow(copied goalCopy) (*cutover.Flow, error) {
 		return nil, err
 	}
 	if flow == nil || flow.Folder == nil || flow.Stores == nil {
-		return nil, omittedError("a rehearsal", "Config.Flow to return a Flow with Folder and Stores")
+		return nil, omittedError("a rehearsal", "settings.Flow to return a Flow with Folder and Stores")
 	}
 	if !r.worksOnCopy(flow, copied) {
-		detail := "Config.Flow must use the Place and the Registration that it is given"
+		detail := "settings.Flow must use the Place and the Registration that it is given"
 		return nil, (&GuardError{Way: "path", Detail: detail}).refusal()
 	}
 	return flow, nil

@@ -9,49 +9,26 @@ import (
 
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
-	"github.com/loopx-project/loopx-migrate/fence"
-	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
-	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
-	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/demo"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 )
 
-const exampleState = `---
-status: active
-handoff_mode: hard_lease
----
-
-# Active Goal State
-
-## Agent Todo
-
-- [ ] [P0] Fix the oven timer
-  <!-- loopx:todo todo_id=todo_oven status=open task_class=advancement_task -->
-`
-
-// Rehearse a Goal in Markdown files with three arms: one copy stays in Markdown,
-// one moves to a journal, and one to SQLite.
+// Rehearse the move of a journal to SQLite: one copy stays in the journal, and one moves and is rolled back.
 func Example() {
-	dir, err := os.MkdirTemp("", "example-")
+	ctx := context.Background()
+	dir, err := demo.Unpack() // a disposable Goal
 	must(err)
 	defer func() { must(os.RemoveAll(dir)) }()
-	place, registration := exampleGoal(dir)
+	goal, err := migrate.Open(migrate.Options{RuntimeRoot: filepath.Join(dir, "runtime"), LoopX: "none"})
+	must(err)
 
-	stores := stores.Opener{}
-	report, _, err := rehearsal.Run(context.Background(), rehearsal.Config{
-		Place:        place,
-		Registration: registration,
-		Arms:         []authority.Kind{authority.KindFile, authority.KindSQLite},
-		Workload:     rehearsal.FromHead(20, nil),
-		Stores:       stores,
-		Witness:      rehearsal.Readers{Stores: stores, History: stores.Witness},
-		Flow: func(place authority.Place, r fence.Registration) (*cutover.Flow, error) {
-			copied := locate.Home{Place: place, Registration: r}
-			return migrate.At(copied, migrate.Options{LoopX: "none"}).Flow, nil
-		},
+	result, err := rehearsal.Run(ctx, goal.Flow, rehearsal.Options{
+		Arms:     []authority.Kind{authority.KindSQLite},
+		Workload: rehearsal.FromHead(20, nil),
 	})
 	must(err)
 
+	report := result.Report
 	fmt.Println("rehearsal of", len(report.Arms), "arms:", report.Result)
 	for _, rollback := range report.WayBack {
 		fmt.Println("rollback from", rollback.Arm, "verified:", rollback.Proved)
@@ -59,21 +36,9 @@ func Example() {
 	fmt.Println("source unchanged:", report.Source.LeftAlone())
 
 	// Output:
-	// rehearsal of 3 arms: passed
-	// rollback from file verified: true
+	// rehearsal of 2 arms: passed
 	// rollback from sqlite verified: true
 	// source unchanged: true
-}
-
-// exampleGoal creates a Goal in a subfolder of dir.
-func exampleGoal(dir string) (authority.Place, fence.Registration) {
-	root := filepath.Join(dir, "bakery")
-	must(os.Mkdir(root, 0o700))
-	stateFile := filepath.Join(root, "ACTIVE_GOAL_STATE.md")
-	must(os.WriteFile(stateFile, []byte(exampleState), 0o600))
-	place, err := authority.NewPlace(root, "bakery")
-	must(err)
-	return place, fence.Registration{RuntimeRoot: root, StateFile: stateFile}
 }
 
 func must(err error) {

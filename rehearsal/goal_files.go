@@ -128,17 +128,6 @@ func listFilesUnder(path, rel string) ([]goalFile, error) {
 	return found, err
 }
 
-// DigestFiles returns a digest of the names, modes and content of all files that belong to a Goal, and their total
-// size. Equal digests mean equal files. Locks of running processes and this program's host-specific data
-// are excluded.
-func DigestFiles(place authority.Place, registration fence.Registration) (authority.Digest, int64, error) {
-	all, err := listGoalFiles(place, registration)
-	if err != nil {
-		return authority.Digest{}, 0, err
-	}
-	return hashFiles(all)
-}
-
 func hashFiles(all []goalFile) (authority.Digest, int64, error) {
 	states, err := readFileStates(all)
 	digest, bytes := states.tree()

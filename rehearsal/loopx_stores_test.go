@@ -41,7 +41,7 @@ func newTestTrial(t *testing.T, kind authority.Kind, account *system.Account) *t
 		program: loopx.Program{Release: "2.1.1"},
 	}
 	r.Stores = tinyJournalLimit{}
-	r.Server = &Server{}
+	r.Server = &disposableServer{}
 	r.Database = func(string) (*sql.DB, error) {
 		t.Fatal("a connection was opened for LoopX")
 		return nil, nil

@@ -10,7 +10,7 @@ import (
 func CheckResultPath(out string) error { return evidence.CheckResultPath(out, reason.FlagNames.Output) }
 
 // Save writes the result to a new file. It never replaces an existing one.
-func Save(r *evidence.Rehearsal, out string) error {
+func Save(r *Report, out string) error {
 	if r == nil || out == "" {
 		return omittedError("Save", "a result and a path")
 	}

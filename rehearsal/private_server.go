@@ -26,17 +26,17 @@ import (
 // formatWait is how long the configured database may take to name its format.
 const formatWait = 5 * time.Second
 
-// Deviations say how a private server differs from what the user may expect.
-type Deviations struct {
+// serverDeviations say how a private server differs from what the user may expect.
+type serverDeviations struct {
 	NotChecked []evidence.NotChecked // for the result
 	Warning    string                // may name paths
 }
 
 // privateServer starts a server like the configured one, beside a rehearsal's other copies.
 type privateServer struct {
-	Deviations
+	serverDeviations
 	source *cutover.Flow
-	config *Config
+	config *settings
 }
 
 func (s *privateServer) start(ctx context.Context) (url string, remove func() error, err error) {

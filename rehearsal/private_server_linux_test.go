@@ -23,7 +23,7 @@ func newPrivateServer(t *testing.T, root, parent string) *privateServer {
 	}
 	place, err := authority.NewPlace(root, "bakery")
 	require.NoError(t, err)
-	config := &Config{Place: place, Parent: parent, Guard: &Guard{}}
+	config := &settings{Place: place, Parent: parent, Guard: &Guard{}}
 	return &privateServer{source: &cutover.Flow{Place: place}, config: config}
 }
 

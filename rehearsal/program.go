@@ -18,8 +18,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
-// Program describes the installed LoopX that a rehearsal runs on copies of the arms.
-type Program struct {
+// loopXProgram describes the installed LoopX that a rehearsal runs on copies of the arms.
+type loopXProgram struct {
 	// Path is the program's path, or a name to look up in Search; empty means loopx. A version manager's shim
 	// starts the release that it would choose in the source's project.
 	Path string
@@ -35,7 +35,7 @@ type Program struct {
 
 // installation returns the LoopX installation for the arms' migrations. They consult only the table of
 // releases and never run LoopX, because the rehearsal has its own checks.
-func (p Program) installation(project string) *loopx.Installation {
+func (p loopXProgram) installation(project string) *loopx.Installation {
 	return (&loopx.Installation{Program: p.Path, Search: p.Search, Timeout: p.Patience, SkipCheck: true}).In(project)
 }
 

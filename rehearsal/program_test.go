@@ -37,7 +37,7 @@ func fakeLoopX(t *testing.T, script string) (path string) {
 }
 
 // listTodos asks a program for the Todos of an empty Goal.
-func listTodos(t *testing.T, program Program) error {
+func listTodos(t *testing.T, program loopXProgram) error {
 	t.Helper()
 	place, err := authority.NewPlace(t.TempDir(), "demo")
 	require.NoError(t, err)
@@ -81,26 +81,26 @@ func TestProgramWithoutAValidAnswerIsRefused(t *testing.T) {
 		"ok with exit status 1": {answerVersion + `echo '{"ok":true}'; exit 1`, unreadable},
 	} {
 		t.Run(name, func(t *testing.T) {
-			err := listTodos(t, Program{Path: fakeLoopX(t, test.script), Patience: time.Minute})
+			err := listTodos(t, loopXProgram{Path: fakeLoopX(t, test.script), Patience: time.Minute})
 			requireNotUsable(t, err, test.cause)
 		})
 	}
 }
 
 func TestProgramWithEndlessOutputTimesOut(t *testing.T) {
-	err := listTodos(t, Program{Path: fakeLoopX(t, "yes loopx"), Patience: 50 * time.Millisecond})
+	err := listTodos(t, loopXProgram{Path: fakeLoopX(t, "yes loopx"), Patience: 50 * time.Millisecond})
 	requireNotUsable(t, err, "did not answer")
 }
 
 func TestMissingProgramIsRefused(t *testing.T) {
-	err := listTodos(t, Program{Path: filepath.Join(t.TempDir(), "loopx")})
+	err := listTodos(t, loopXProgram{Path: filepath.Join(t.TempDir(), "loopx")})
 	requireNotUsable(t, err, "does not exist")
 }
 
 func TestProgramThatHangsIsKilledWithItsChildren(t *testing.T) {
 	path := fakeLoopX(t, answerVersion+`sleep 1000 & echo $! > "$here/child"; wait`)
 
-	err := listTodos(t, Program{Path: path, Patience: time.Second})
+	err := listTodos(t, loopXProgram{Path: path, Patience: time.Second})
 
 	requireNotUsable(t, err, "did not answer")
 	assert.Contains(t, advice.For(failure.AsRefusal(err)).Remedy(), "--loopx-timeout", "wrong remedy")
@@ -117,7 +117,7 @@ func TestProgramDoesNotInheritTheEnvironment(t *testing.T) {
 	t.Setenv("LOOPX_REGISTRY", "/srv/registry.json")
 	path := fakeLoopX(t, answerVersion+`env > "$here/env"`)
 
-	err := listTodos(t, Program{Path: path})
+	err := listTodos(t, loopXProgram{Path: path})
 
 	requireNotUsable(t, err, "no answer that can be read")
 	env := readText(t, filepath.Dir(path), "env")
@@ -193,7 +193,7 @@ func TestOnlyLongJournalsGetSessionsOfTheirOwn(t *testing.T) {
 		"long database": {authority.KindSQLite, 379, true},
 	} {
 		r := &run{sessions: &sessions{}, historySize: loopx.SizeOfHistory(test.commits, 2_700_000)}
-		r.installed = Program{Path: fakeLoopX(t, answerVersion)}.installation(t.TempDir())
+		r.installed = loopXProgram{Path: fakeLoopX(t, answerVersion)}.installation(t.TempDir())
 
 		session, err := r.sessionFor(t.Context(), goalCopy{dir: t.TempDir()}, test.kind)
 
@@ -206,7 +206,7 @@ func TestOnlyLongJournalsGetSessionsOfTheirOwn(t *testing.T) {
 }
 
 func TestAnEndedTrialIsRemovedUnlessCopiesAreKept(t *testing.T) {
-	removed, kept := trial{run: &run{}}, trial{run: &run{Config: Config{Keep: true}}}
+	removed, kept := trial{run: &run{}}, trial{run: &run{settings: settings{Keep: true}}}
 	removed.Dir, kept.Dir = t.TempDir(), t.TempDir()
 
 	removed.remove()

@@ -9,7 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
-	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/independent"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture/workloadtest"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
@@ -58,7 +58,7 @@ func (s *testSetup) requireWorkloadPasses(workload string) {
 	var err error
 	s.config.Workload, err = rehearsal.FromFile(writeTempFile(s.T, workload))
 	require.NoError(s, err, "workload:\n%s", workload)
-	s.config.Witness = rehearsal.Readers{Stores: s.config.Stores, History: stores.Opener{}.Witness}
+	s.config.Witness = independent.Readers{Stores: s.config.Stores}
 
 	report, err := s.run(s.Context())
 

@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
 	"github.com/loopx-project/loopx-migrate/internal/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/evidence/findings"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/independent"
 	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
 	"github.com/loopx-project/loopx-migrate/internal/format/head"
@@ -23,42 +24,19 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/store/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/store/progress"
-	"github.com/loopx-project/loopx-migrate/internal/store/witness"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/manifest"
 )
 
-// Witness reads the arms with code that is independent of the stores' own. It also tests itself, by
+// witnessReader reads the arms with code that is independent of the stores' own. It also tests itself, by
 // planting differences in copies and checking that it finds them.
-type Witness interface {
-	Testify(ctx context.Context, arms []WitnessArm) (WitnessReport, error)
-}
-
-// WitnessArm is an arm for the witness to read: a store at its default location in a copy of the Goal.
-type WitnessArm struct {
-	Name string
-	Ref  driver.Ref
-	// View is a view of the same state, verified by the store's own code; nil if none is open.
-	View authority.View
-	// Earlier are the Markdown files as they were before the last operation that changed them; nil for
-	// other stores.
-	Earlier *witness.Files
-	// Fitted has, by Todo, the fields in which Markdown files cannot hold the value that the stores have.
-	Fitted map[string][]string
-}
-
-// WitnessReport is what a witness found.
-type WitnessReport struct {
-	Verdicts   []evidence.CheckVerdict `json:"checks"`
-	Planted    []evidence.Planted      `json:"planted_differences"`
-	NotChecked []evidence.NotChecked   `json:"not_checked"`
-	// Logical has the logical digests of the two stores that were compared, by name.
-	Logical map[string]string `json:"logical_sha256,omitempty"`
+type witnessReader interface {
+	Testify(ctx context.Context, arms []independent.Arm) (independent.Report, error)
 }
 
 // run is a rehearsal in progress.
 type run struct {
-	Config
+	settings
 	dir    string
 	report *evidence.Rehearsal
 	source driver.Ref // the store of the base copy
@@ -104,9 +82,9 @@ type run struct {
 	runCommands bool
 }
 
-// Run runs a rehearsal. Differences and failed steps are in the report. An error means that there is no
-// report, because the rehearsal was refused or interrupted. kept is the folder of the copies, if Config.Keep is set.
-func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err error) {
+// runWithSettings runs a rehearsal. Differences and failed steps are in the report. An error means that there is no
+// report, because the rehearsal was refused or interrupted. kept is the folder of the copies, if settings.Keep is set.
+func runWithSettings(ctx context.Context, c settings) (_ *evidence.Rehearsal, kept string, err error) {
 	if err := c.validate(); err != nil {
 		return nil, "", err
 	}
@@ -114,7 +92,7 @@ func Run(ctx context.Context, c Config) (_ *evidence.Rehearsal, kept string, err
 		return nil, "", err
 	}
 	r := &run{
-		Config:       c,
+		settings:     c,
 		ignoredHolds: map[string]evidence.NotChecked{},
 		sessions:     &sessions{hooked: map[string]*loopx.Session{}},
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
-// Servers identifies PostgreSQL servers, and starts private ones.
-type Servers struct {
+// serverChooser identifies PostgreSQL servers, and starts private ones.
+type serverChooser struct {
 	// Locate returns the identity of the database at a URL.
 	Locate func(ctx context.Context, url string) (DatabaseIdentity, error)
 	// Start starts a private server with LoopX's schema. Calling remove stops and deletes it.
@@ -17,13 +17,10 @@ type Servers struct {
 
 // Forbid adds each server to the guard's production databases. It fails if one cannot be identified,
 // because no server could then be verified as safe for the copies.
-func (s Servers) Forbid(ctx context.Context, guard *Guard, servers []string) error {
+func (s serverChooser) Forbid(ctx context.Context, guard *Guard, servers []string) error {
 	for _, server := range servers {
 		if server == "" {
 			continue
-		}
-		if s.Locate == nil || guard == nil {
-			return omittedError("Servers.Forbid", "Servers.Locate and a Guard")
 		}
 		at, err := s.Locate(ctx, server)
 		if err != nil {
@@ -42,19 +39,14 @@ func (s Servers) Forbid(ctx context.Context, guard *Guard, servers []string) err
 
 // Choose returns the server for the copies: the one at url or, if url is empty, a private server that stop
 // removes.
-func (s Servers) Choose(ctx context.Context, url, tenant string) (server *Server, stop func() error, err error) {
+func (s serverChooser) Choose(ctx context.Context, url, tenant string) (server *disposableServer, stop func() error, err error) {
 	stop = func() error { return nil }
 	private := url == ""
-	switch {
-	case s.Locate == nil:
-		return nil, stop, omittedError("Servers.Choose", "Servers.Locate")
-	case private && s.Start == nil:
-		return nil, stop, omittedError("Servers.Choose", "a URL or Servers.Start")
-	case private:
+	if private {
 		if url, stop, err = s.Start(ctx); err != nil {
 			return nil, func() error { return nil }, err
 		}
 	}
 	at, err := s.Locate(ctx, url)
-	return &Server{URL: url, Tenant: tenant, At: at, private: private}, stop, err
+	return &disposableServer{URL: url, Tenant: tenant, At: at, private: private}, stop, err
 }

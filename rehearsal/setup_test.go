@@ -222,7 +222,7 @@ func (s *testSetup) run(ctx context.Context) (*evidence.Rehearsal, error) {
 	s.Helper()
 	source := fixture.TreeHash(s, s.root)
 	workDir := fixture.TreeHash(s, s.config.Parent)
-	report, _, err := rehearsal.Run(ctx, s.config)
+	report, _, err := rehearsal.RunWithConfig(ctx, s.config)
 	fixture.Unchanged(s, s.root, source)
 	fixture.Unchanged(s, s.config.Parent, workDir)
 	return report, err
@@ -237,7 +237,7 @@ func (s *testSetup) rehearseWhile(change func()) *evidence.Rehearsal {
 			changeOnce()
 		}
 	}
-	report, _, err := rehearsal.Run(s.Context(), s.config)
+	report, _, err := rehearsal.RunWithConfig(s.Context(), s.config)
 	require.NoError(s, err)
 	return report
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
-// RefuseWithoutLoopX returns the refusal of a strict rehearsal for which [ChooseLoopX] has chosen none.
-func RefuseWithoutLoopX(source *cutover.Flow, names reason.OptionNames) error {
+// refuseWithoutLoopX returns the refusal of a strict rehearsal for which chooseLoopX has chosen none.
+func refuseWithoutLoopX(source *cutover.Flow, names reason.OptionNames) error {
 	why := "no LoopX was found"
 	remedy := "put LoopX on PATH, or name its program with `" + names.LoopX + "`"
 	switch {

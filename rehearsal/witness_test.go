@@ -9,13 +9,13 @@ import (
 
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/evidence"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/independent"
 	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
 	"github.com/loopx-project/loopx-migrate/internal/store/driver"
-	"github.com/loopx-project/loopx-migrate/rehearsal"
 )
 
-var independentReaders = rehearsal.Readers{Stores: stores.Opener{}, History: stores.Opener{}.Witness}
+var independentReaders = independent.Readers{Stores: stores.Opener{}}
 
 func (s *testSetup) journalRef() driver.Ref {
 	return (&storeops.Goal{Place: s.config.Place}).Ref(authority.KindFile, driver.AccessReadOnly)
@@ -53,11 +53,11 @@ func TestWitnessRefusesADamagedStore(t *testing.T) {
 
 func TestWitnessThatMissesAPlantedDifferenceProvesNothing(t *testing.T) {
 	missed := evidence.Planted{Name: "dropped_transaction", Arm: "file", Found: false}
-	testimony := rehearsal.WitnessReport{Planted: []evidence.Planted{missed}}
+	testimony := independent.Report{Planted: []evidence.Planted{missed}}
 
 	requireReason(t, testimony.Refusal(), "witness_unproved")
 }
 
 func TestWitnessThatComparedNothingProvesNothing(t *testing.T) {
-	requireReason(t, rehearsal.WitnessReport{}.Refusal(), "witness_unproved")
+	requireReason(t, independent.Report{}.Refusal(), "witness_unproved")
 }

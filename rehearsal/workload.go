@@ -27,19 +27,19 @@ const WorkloadSchema = "loopx_migrate_workload_v2"
 // Operations that are not commands of package coordination. They test how a store handles retries,
 // conflicting retries, commits on an outdated revision, and readers that have fallen behind.
 const (
-	Replay           coordination.Verb = "replay"            // repeats the operation Of
-	ContentConflict  coordination.Verb = "content_conflict"  // reuses the id of operation Of for another request
-	RevisionConflict coordination.Verb = "revision_conflict" // commits on the revision before the last
-	Lag              coordination.Verb = "lag"               // reads the last Rows commits in pages of size Page
-	CommitAgain      coordination.Verb = "commit_again"      // commits the content of the commit at Cursor again
+	Replay           Verb = "replay"            // repeats the operation Of
+	ContentConflict  Verb = "content_conflict"  // reuses the id of operation Of for another request
+	RevisionConflict Verb = "revision_conflict" // commits on the revision before the last
+	Lag              Verb = "lag"               // reads the last Rows commits in pages of size Page
+	CommitAgain      Verb = "commit_again"      // commits the content of the commit at Cursor again
 )
 
 // Operation is one line of a workload.
 type Operation struct {
-	ID     string            `json:"operation_id"`
-	Verb   coordination.Verb `json:"op"`
-	Agent  string            `json:"agent,omitempty"`
-	TodoID string            `json:"todo_id,omitempty"`
+	ID     string `json:"operation_id"`
+	Verb   Verb   `json:"op"`
+	Agent  string `json:"agent,omitempty"`
+	TodoID string `json:"todo_id,omitempty"`
 	// With has the command's other fields, as in loopx_command_v0. Those that an agent would read from the
 	// head can be omitted: the Todo's revision, and the agent's latest lease.
 	With   json.RawMessage  `json:"with,omitempty"`
@@ -263,7 +263,7 @@ func (w Workload) summary() (evidence.Workload, error) {
 
 // describeInvalidCommand words the refusal of an operation in the terms of the workload file, whose members are not
 // those of the command that it becomes.
-func describeInvalidCommand(verb coordination.Verb, err error) string {
+func describeInvalidCommand(verb Verb, err error) string {
 	invalid, is := errors.AsType[*coordination.Refusal](err)
 	switch {
 	case !is || invalid.Field == "":

@@ -20,7 +20,7 @@ import (
 type workloadResult struct {
 	answers   []string                      // one for each operation
 	refusals  map[int]*coordination.Refusal // of commands, by the index of their answer
-	durations map[coordination.Verb][]time.Duration
+	durations map[Verb][]time.Duration
 	growth    [][2]float64 // pairs of cursor and store size in bytes
 }
 
@@ -76,7 +76,7 @@ func (h *workloadRunner) runAll(ctx context.Context, w Workload) (workloadResult
 	h.receipts = map[string]authority.Canonical{}
 	h.leases = map[[2]string]coordination.Receipt{}
 	h.refusals = map[int]*coordination.Refusal{}
-	h.durations = map[coordination.Verb][]time.Duration{}
+	h.durations = map[Verb][]time.Duration{}
 	for i, o := range w.Operations {
 		if h.controlDone != nil {
 			<-h.controlDone

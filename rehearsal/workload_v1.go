@@ -16,20 +16,20 @@ const workloadSchemaV1 = "loopx_migrate_workload_v1"
 
 // The verbs of workload format v1. New workloads use the verbs of package coordination.
 const (
-	Add          coordination.Verb = "add"           // todo_id, text, role
-	Note         coordination.Verb = "note"          // todo_id, text
-	Claim        coordination.Verb = "claim"         // todo_id, agent
-	LeaseAcquire coordination.Verb = "lease_acquire" // todo_id, agent, idempotency_key, ttl_seconds
-	LeaseRenew   coordination.Verb = "lease_renew"   // the same
-	LeaseRelease coordination.Verb = "lease_release" // todo_id, agent
-	Complete     coordination.Verb = "complete"      // todo_id, agent
-	Archive      coordination.Verb = "archive"       // todo_id
-	PutTodo      coordination.Verb = "todo_put"      // record
-	PutLease     coordination.Verb = "lease_put"     // record
+	Add          Verb = "add"           // todo_id, text, role
+	Note         Verb = "note"          // todo_id, text
+	Claim        Verb = "claim"         // todo_id, agent
+	LeaseAcquire Verb = "lease_acquire" // todo_id, agent, idempotency_key, ttl_seconds
+	LeaseRenew   Verb = "lease_renew"   // the same
+	LeaseRelease Verb = "lease_release" // todo_id, agent
+	Complete     Verb = "complete"      // todo_id, agent
+	Archive      Verb = "archive"       // todo_id
+	PutTodo      Verb = "todo_put"      // record
+	PutLease     Verb = "lease_put"     // record
 )
 
 func (o Operation) isV1() bool {
-	verbs := []coordination.Verb{
+	verbs := []Verb{
 		Add, Note, Claim, LeaseAcquire, LeaseRenew, LeaseRelease, Complete, Archive, PutTodo, PutLease,
 	}
 	return slices.Contains(verbs, o.Verb)

@@ -12,16 +12,15 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/cli/output"
 	"github.com/loopx-project/loopx-migrate/internal/cli/render"
 	"github.com/loopx-project/loopx-migrate/internal/engine/cutover"
+	"github.com/loopx-project/loopx-migrate/internal/evidence/independent"
 	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/format/commitdiff"
 	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
-	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
 	"github.com/loopx-project/loopx-migrate/internal/store/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/manifest"
 	"github.com/loopx-project/loopx-migrate/parity"
-	"github.com/loopx-project/loopx-migrate/rehearsal"
 )
 
 func (e *env) compareCommand() *command {
@@ -209,8 +208,8 @@ func (e *env) comparesRetiredStore(err error) bool {
 
 // independentReaders returns the readers of --witness, which share no code with the store drivers or the
 // import.
-func (e *env) independentReaders() rehearsal.Readers {
-	return rehearsal.Readers{Stores: e.stores, History: stores.Opener{}.Witness}
+func (e *env) independentReaders() independent.Readers {
+	return independent.Readers{Stores: e.stores}
 }
 
 // compareWithIndependentReaders compares two stores with the independent readers. It also checks that the readers detect

@@ -23,6 +23,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/advice"
 	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
 	"github.com/loopx-project/loopx-migrate/internal/goal/request"
+	"github.com/loopx-project/loopx-migrate/internal/store/diagnosis"
 	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 	"github.com/loopx-project/loopx-migrate/internal/text/human"
 	"github.com/loopx-project/loopx-migrate/internal/text/reason"
@@ -91,12 +92,13 @@ func (e *env) rehearse(ctx context.Context, c *cli.Context, g globals) (*output.
 	goal := g.goalAt(home)
 	goal.Flow.Stores = e.stores // without the gateway of a joined Goal, which must not get the copies
 	goal.Flow.Clock = e.now
+	goal.Flow.ProbesOfCopy = e.writerProbesOfCopy
 	goal.Flow.LoopX = g.installation
 	goal.OnProgress = e.progressCallback()
 	gcHeadroom.Store(96 << 20) // each operation leaves several whole states as garbage
 	result, err := goal.Rehearse(reason.WithOptionNames(ctx, reason.FlagNames), options)
 	if failed, is := errors.AsType[rehearsal.ServerError](err); is {
-		failed.Remedy = cmp.Or(remedyForRehearsalServer(options.Server, failed.Cause), failed.Remedy)
+		failed.Remedy = cmp.Or(remedyForRehearsalServer(options.Server, diagnosis.Of(failed)), failed.Remedy)
 	}
 	if result.Report == nil {
 		return cmp.Or(e.offerOtherRehearsal(err), e.heldRehearsalAnswer(failure.AsRefusal(err).Holds)), err

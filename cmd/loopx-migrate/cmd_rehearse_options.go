@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"strings"
 	"time"
 
@@ -13,7 +14,6 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
 	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
 	"github.com/loopx-project/loopx-migrate/internal/postgres/pgurl"
-	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 	"github.com/loopx-project/loopx-migrate/rehearsal"
 )
 
@@ -27,13 +27,12 @@ func (e *env) readRehearsalOptions(c *cli.Context, g globals) (o migrate.Rehears
 		WorkDir:    c.String("work-dir"),
 		Keep:       c.Bool("keep"),
 		Strict:     c.Bool("strict"),
-		Probes:     e.writerProbesOfCopy,
 	}
 	if c.Duration("max-stall") < 0 {
 		return o, usageError("flag_value", "--max-stall must not be negative")
 	}
 	if c.IsSet("arms") { // the default arms yield to the installed LoopX
-		if o.Arms, o.NoKV, err = parseArms(c.String("arms"), g.nokvConfig); err != nil {
+		if o.Arms, o.NoKV, err = parseArms(c.Context, c.String("arms"), g.nokvConfig); err != nil {
 			return o, err
 		}
 	}
@@ -69,7 +68,10 @@ func checkProductionURLs(places []string) error {
 }
 
 // parseArms parses --arms. NoKV is given as nokv:WORKBENCH, as in a store's URL.
-func parseArms(text, nokvConfig string) (arms []authority.Kind, nokv *rehearsal.Workbench, err error) {
+func parseArms(
+	ctx context.Context,
+	text, nokvConfig string,
+) (arms []authority.Kind, nokv *rehearsal.Workbench, err error) {
 	for name := range strings.SplitSeq(text, ",") {
 		if at, err := stores.Parse(strings.TrimSpace(name)); err == nil && at.Workbench != "" {
 			if nokvConfig == "" {
@@ -78,7 +80,7 @@ func parseArms(text, nokvConfig string) (arms []authority.Kind, nokv *rehearsal.
 			arms, nokv = append(arms, at.Kind), &rehearsal.Workbench{Name: at.Workbench, Config: nokvConfig}
 			continue
 		}
-		kind, err := rehearsal.ParseArm(strings.TrimSpace(name), reason.FlagNames)
+		kind, err := rehearsal.ParseArm(ctx, strings.TrimSpace(name))
 		if err != nil {
 			return nil, nil, err
 		}

@@ -226,3 +226,11 @@ func missingFileError(err error) *Refusal {
 	}
 	return r
 }
+
+// Ensure converts an error so that it matches *Refusal, keeping its cause. Nil stays nil.
+func Ensure(err error) error {
+	if _, is := errors.AsType[*Refusal](err); is || err == nil {
+		return err
+	}
+	return AsRefusal(err)
+}

@@ -47,6 +47,9 @@ type Flow struct {
 	// LoopX.
 	LoopX *loopx.Installation
 
+	// ProbesOfCopy returns the Probes for a rehearsal's copy, whose engine it is given; nil means the default.
+	ProbesOfCopy func(*Flow) Probes
+
 	skipsForecast bool // previews do not ask LoopX whether agents keep their turns
 }
 

@@ -143,3 +143,15 @@ func isFolder(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()
 }
+
+// CheckServerURL refuses a text that is neither empty nor the URL of a PostgreSQL server without a password.
+func CheckServerURL(url string) error {
+	if url == "" {
+		return nil
+	}
+	at, err := Parse(url)
+	if err == nil && at.Server == "" {
+		return invalidURL("a PostgreSQL server is named as postgres://HOST/DATABASE")
+	}
+	return err
+}

@@ -1,4 +1,6 @@
-package rehearsal
+// Package independent verifies stores a second time with package witness, tests that witness on corrupted copies,
+// and reports both as evidence.
+package independent
 
 import (
 	"context"
@@ -11,35 +13,44 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/evidence"
 	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
+	"github.com/loopx-project/loopx-migrate/internal/goal/stores"
 	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/store/witness"
 	"github.com/loopx-project/loopx-migrate/parity"
 )
 
-// Readers is the Witness that uses the independent readers of package witness. They read stores that are
-// not being written to, and are tested on deliberately corrupted copies of each. Both fields are required;
-// stores.Opener and its method Witness serve.
-type Readers struct {
-	Stores driver.Drivers
-	// History opens a store for the witness. Calling release closes it.
-	History func(name string, ref driver.Ref) (history *witness.History, release func() error, err error)
+// Arm is an arm for the witness to read: a store at its default location in a copy of the Goal.
+type Arm struct {
+	Name string
+	Ref  driver.Ref
+	// View is a view of the same state, verified by the store's own code; nil if none is open.
+	View authority.View
+	// Earlier are the Markdown files as they were before the last operation that changed them; nil for
+	// other stores.
+	Earlier *witness.Files
+	// Fitted has, by Todo, the fields in which Markdown files cannot hold the value that the stores have.
+	Fitted map[string][]string
 }
 
-func (w Readers) validate() error {
-	if w.Stores == nil || w.History == nil {
-		return omittedError("a witness", "Readers.Stores and Readers.History")
-	}
-	return nil
+// Report is what a witness found.
+type Report struct {
+	Verdicts   []evidence.CheckVerdict `json:"checks"`
+	Planted    []evidence.Planted      `json:"planted_differences"`
+	NotChecked []evidence.NotChecked   `json:"not_checked"`
+	// Logical has the logical digests of the two stores that were compared, by name.
+	Logical map[string]string `json:"logical_sha256,omitempty"`
+}
+
+// Readers are the independent readers of package witness. They read stores that are not being written to.
+type Readers struct {
+	Stores driver.Drivers // this program's own readers, with which the witness is compared
 }
 
 // Testify reads the stores concurrently, and then the Markdown files. It returns a refusal if the witness
 // finds a defect in one of them.
-func (w Readers) Testify(ctx context.Context, all []WitnessArm) (t WitnessReport, err error) {
-	if err := w.validate(); err != nil {
-		return t, err
-	}
-	var arms []WitnessArm
-	var files *WitnessArm
+func (w Readers) Testify(ctx context.Context, all []Arm) (t Report, err error) {
+	var arms []Arm
+	var files *Arm
 	for i, a := range all {
 		if a.Ref.Kind == authority.KindLegacy {
 			files = &all[i]
@@ -47,12 +58,12 @@ func (w Readers) Testify(ctx context.Context, all []WitnessArm) (t WitnessReport
 		}
 		arms = append(arms, a)
 	}
-	said := make([]WitnessReport, len(arms)+1)
+	said := make([]Report, len(arms)+1)
 	readings := make([]*witness.Reading, len(arms))
 	errs := make([]error, len(arms))
 	var reading sync.WaitGroup
 	for i, a := range arms {
-		history, release, refused := w.History(a.Name, a.Ref)
+		history, release, refused := stores.Opener{}.Witness(a.Name, a.Ref)
 		if refused != nil {
 			errs[i] = refused
 			break
@@ -77,10 +88,7 @@ func (w Readers) Testify(ctx context.Context, all []WitnessArm) (t WitnessReport
 }
 
 // Compare compares two stores.
-func (w Readers) Compare(ctx context.Context, left, right driver.Ref) (t WitnessReport, err error) {
-	if err := w.validate(); err != nil {
-		return t, err
-	}
+func (w Readers) Compare(ctx context.Context, left, right driver.Ref) (t Report, err error) {
 	names := [2]string{string(left.Kind), string(right.Kind)}
 	if names[0] == names[1] {
 		names = [2]string{"left", "right"}
@@ -88,7 +96,7 @@ func (w Readers) Compare(ctx context.Context, left, right driver.Ref) (t Witness
 	t.Logical = map[string]string{}
 	var readings [2]*witness.Reading
 	for i, ref := range []driver.Ref{left, right} {
-		history, release, refused := w.History(names[i], ref)
+		history, release, refused := stores.Opener{}.Witness(names[i], ref)
 		if refused != nil {
 			return t, refused
 		}
@@ -113,7 +121,7 @@ func (w Readers) readStore(
 	ref driver.Ref,
 	view authority.View,
 	history *witness.History,
-	said *WitnessReport,
+	said *Report,
 ) (*witness.Reading, error) {
 	r, err := witness.Read(ctx, history)
 	if defect, is := errors.AsType[*witness.Defect](err); is {
@@ -164,7 +172,7 @@ func (w Readers) checkStoreReader(
 }
 
 // Refusal returns an error unless there are checks, all found the arms equal, and every planted difference was found.
-func (t WitnessReport) Refusal() error {
+func (t Report) Refusal() error {
 	for _, p := range t.Planted {
 		if !p.Found {
 			return failure.Refuse(failure.KindOther, "witness_unproved",
@@ -188,8 +196,8 @@ func (t WitnessReport) Refusal() error {
 func compareAndMergeReadings(
 	ctx context.Context,
 	readings []*witness.Reading,
-	said []WitnessReport,
-) (t WitnessReport, err error) {
+	said []Report,
+) (t Report, err error) {
 	for i, own := range said {
 		if i > 0 && i < len(readings) {
 			comparison, err := witness.Compare(ctx, readings[0], readings[i], 0)
@@ -208,7 +216,7 @@ func compareAndMergeReadings(
 // readMarkdownFiles reads an arm's Markdown files with the witness. It compares them with the head of every
 // store and with the head that this program builds from them, and tests the witness on corrupted copies.
 func (w Readers) readMarkdownFiles(ctx context.Context,
-	a WitnessArm, stores []*witness.Reading, said *WitnessReport) error {
+	a Arm, stores []*witness.Reading, said *Report) error {
 	goal := a.Ref.Goal
 	leases := filepath.Join(a.Ref.Live.Root, "goals", goal, "task-leases")
 	loaded, err := witness.LoadFiles(goal, a.Ref.Live.StateFile, leases)
@@ -264,7 +272,7 @@ func (w Readers) readMarkdownFiles(ctx context.Context,
 // checkMarkdownHead compares the head that this program builds from Markdown files with what the witness
 // read.
 func (w Readers) checkMarkdownHead(ctx context.Context,
-	a WitnessArm, r *witness.FilesReading, said *WitnessReport) error {
+	a Arm, r *witness.FilesReading, said *Report) error {
 	head, err := storeops.Query(ctx, w.Stores, a.Ref, authority.History.Load)
 	if err != nil {
 		return err
