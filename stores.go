@@ -131,10 +131,10 @@ func (g *Goal) locateSource(ctx context.Context, store string) (driver.Ref, erro
 // locateCopy resolves the URL of a store that is to be made outside any migration.
 func (g *Goal) locateCopy(url string) (driver.Ref, error) {
 	place := g.Flow.Place
-	if kind, isName := storename.Parse(url); isName && kind == authority.KindPostgreSQL || pgurl.Is(url) {
-		return driver.Ref{}, g.Flow.Goal().CheckCopyTarget(driver.Ref{Kind: authority.KindPostgreSQL})
+	url, isLocal := storename.URL(url, "")
+	if !isLocal || pgurl.Is(url) {
+		return driver.Ref{}, g.Flow.Goal().CheckCopyTarget(driver.Ref{Kind: PostgreSQL})
 	}
-	url, _ = storename.URL(url, "") // only PostgreSQL needs a server
 	at, err := stores.Parse(url)
 	if err != nil {
 		return driver.Ref{}, err

@@ -11,6 +11,7 @@ import (
 	migrate "github.com/loopx-project/loopx-migrate"
 	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/export"
+	"github.com/loopx-project/loopx-migrate/internal/store/driver"
 	"github.com/loopx-project/loopx-migrate/internal/test/fixture"
 )
 
@@ -25,19 +26,26 @@ func auditStore(t *testing.T, goal *migrate.Goal, name string) authority.Lineage
 	return lineage
 }
 
+// repeatHead commits the present state again.
+func repeatHead(t *testing.T, store authority.History) error {
+	t.Helper()
+	head, err := store.Load(t.Context())
+	require.NoError(t, err)
+	_, err = store.Commit(t.Context(), authority.CommitRequest{Expected: head.Revision, OperationID: "again",
+		Events: []byte("[]"), Receipts: []byte("[]"), Projection: head.Projection})
+	return err
+}
+
 func requireRefusesCommits(t *testing.T, goal *migrate.Goal, name string) {
 	t.Helper()
+	before := auditStore(t, goal, name)
 	store, err := goal.OpenStore(t.Context(), name)
 	require.NoError(t, err)
 	defer store.Close()
-	head, err := store.Load(t.Context())
-	require.NoError(t, err)
 
-	_, err = store.Commit(t.Context(), authority.CommitRequest{Expected: head.Revision, OperationID: "behind-the-fence",
-		Events: []byte("[]"), Receipts: []byte("[]"), Projection: head.Projection})
+	require.Error(t, repeatHead(t, store), name)
 
-	require.Error(t, err, name)
-	assert.Equal(t, head.Cursor, auditStore(t, goal, name).End.Cursor)
+	assert.Equal(t, before.End.Cursor, auditStore(t, goal, name).End.Cursor)
 }
 
 func TestOpenedStoresHaveTheHistoryAndTakeNoCommit(t *testing.T) {
@@ -123,15 +131,46 @@ func TestHistoryIsCopiedAndExportedOnlyByAPreviewedRequest(t *testing.T) {
 	assert.Equal(t, want, seal.Lineage.Logical)
 }
 
-func TestAdoptAllFindsNothingInAHealthyGoal(t *testing.T) {
+// loseACommit lets this host see a new commit in SQLite, and then puts the earlier file back.
+func loseACommit(t *testing.T, goal *migrate.Goal) {
+	t.Helper()
+	ref := goal.Flow.Goal().Ref(migrate.SQLite, driver.AccessWrite)
+	earlier, err := os.ReadFile(ref.Path)
+	require.NoError(t, err)
+	store, err := goal.Flow.Stores.Open(t.Context(), ref)
+	require.NoError(t, err)
+	require.NoError(t, repeatHead(t, store))
+	require.NoError(t, store.Close())
+	_, err = goal.Status(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(ref.Path, earlier, 0o600))
+}
+
+func TestAdoptAllContinuesAnOlderStoreOnlyUnderItsHolds(t *testing.T) {
 	t.Parallel()
 	goal := open(t)
+	goals := []*migrate.Goal{goal}
 	apply(t, goal, toSQLite)
-
-	all, err := migrate.AdoptAll(t.Context(), []*migrate.Goal{goal}, migrate.Request{})
-	require.NoError(t, err)
-	assert.Empty(t, all.Plans)
-
-	_, err = migrate.AdoptAll(t.Context(), []*migrate.Goal{goal, goal}, migrate.Request{})
+	_, err := migrate.AdoptAll(t.Context(), goals, migrate.Request{})
+	refused(t, err, "nothing_to_adopt")
+	_, err = migrate.AdoptAll(t.Context(), append(goals, goal), migrate.Request{})
 	refused(t, err, "usage")
+	loseACommit(t, goal)
+
+	held, err := migrate.AdoptAll(t.Context(), goals, migrate.Request{})
+	refused(t, err, "other_commits")
+	require.NotNil(t, held)
+	var request migrate.Request
+	for _, h := range held.Holds {
+		request.Accept = append(request.Accept, migrate.Acceptance{Hold: h.Code, Record: h.Record, Reason: "it is gone"})
+	}
+	preview, err := migrate.AdoptAll(t.Context(), goals, request)
+	require.NoError(t, err)
+	done, err := migrate.AdoptAll(t.Context(), goals, *preview.Next)
+
+	require.NoError(t, err)
+	assert.Equal(t, 1, done.Adopted)
+	status, err := goal.Status(t.Context())
+	require.NoError(t, err)
+	assert.Equal(t, "yes", status.Health.Answer)
 }

@@ -40,7 +40,7 @@ func Example() {
 	must(bootstrap.CheckEqual(source, target))
 	fmt.Println("verified", target.Transactions, "commits and", target.Receipts, "receipts")
 
-	// Output: verified 231 commits and 231 receipts
+	// Output: verified 14 commits and 14 receipts
 }
 
 func must(err error) {

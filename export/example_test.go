@@ -47,7 +47,7 @@ func Example() {
 	}
 
 	// Output:
-	// exported 231 commits of harbour-crane
+	// exported 14 commits of harbour-crane
 	// same seal: true
 	// after an edit: line 2, commit 1, has the wrong sha256
 }

@@ -58,7 +58,7 @@ func Example() {
 	// journal and replica: qualified
 	// all three: drifted
 	// heads: equal
-	// arm "edited.db" differs in commit 4 at receipts[0].goal_id
+	// arm "edited.db" differs in commit 4 at receipts[todo_0aeb8eb84c4c].goal_id
 }
 
 // copyJournal copies the Goal's journal into a new store, and passes each commit through edit.

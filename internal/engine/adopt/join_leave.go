@@ -80,6 +80,7 @@ func (a *adoption) findGoalToJoin(ctx context.Context) error {
 	return nil
 }
 
+// JoinQuarantine names the folder for the local stores that a join has set aside.
 const JoinQuarantine = "before-join"
 
 func refuseJoin(why string) error {

@@ -35,6 +35,9 @@ func TestTestsThatTheMakefileNamesExist(t *testing.T) {
 // go test only warns of a pattern without packages, and the compiler ignores flags for one.
 func TestPackagesThatTheMakefileNamesExist(t *testing.T) {
 	for _, pattern := range findInFile(t, "Makefile", `(?:[\s=]\.|\$\(MODULE\))/([a-z][\w/.-]*)`) {
+		if pattern == "loopx-migrate" { // the program in an archive
+			continue
+		}
 		contains := func(s source) bool { return matches(filepath.Dir(s.path), pattern) }
 		assert.True(t, slices.ContainsFunc(tree(t), contains), "%s matches no package", pattern)
 	}

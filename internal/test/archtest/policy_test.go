@@ -13,18 +13,16 @@ var libraries = []library{
 	{"github.com/VictoriaMetrics/metrics", "internal/fleet/board", "writes what Prometheus reads"},
 	{"github.com/urfave/cli", "cmd/... internal/cli/argparse", "flags end at the command line"},
 	{"github.com/xrash/smetrics", "internal/cli/argparse", "how alike two words are; urfave/cli has it too, and always suggests something"},
-	{"github.com/olekukonko/tablewriter", "internal/cli/screen", "tables are for people; below cmd there are values"},
+	{"github.com/olekukonko/tablewriter", "internal/cli/screen internal/text/human", "tables, and how wide a text is"},
 	{"github.com/sergi/go-diff", "internal/format/commitdiff", "a text difference explains a mismatch and decides nothing"},
 	{"github.com/rogpeppe/go-internal", "internal/selftest/ladder internal/engine/transfer", "runs the scripts of claims, as go test runs those of the command line; its diff shows what a restore would change"},
 	{"github.com/moby/sys/user", "manifest", "who a user id is says /etc/passwd; os/user without cgo believes $USER"},
 	{"golang.org/x/sys", "internal/system internal/test/fixture/systemtest internal/loopx/gateway", "what package os does not offer: a socket's peer, locks, renames that replace nothing, file systems"},
 	{"golang.org/x/tools", "internal/test/...", "type-checks what would take minutes to compile"},
-	{"pgregory.net/rapid", "internal/test/storetest internal/test/fixture", "the suite that stores are tested with draws histories"},
+	{"pgregory.net/rapid", "internal/test/storetest", "the suite that stores are tested with draws histories"},
 	{"golang.org/x/text", "internal/goal/backup", "names that some file systems take for the same"},
-	{"golang.org/x/term", "internal/cli/screen", "whether somebody looks at the terminal"},
-	{"github.com/mattn/go-isatty", "cmd/...", "whether somebody looks at the terminal"},
+	{"golang.org/x/term", "internal/cli/screen internal/system", "whether somebody looks at the terminal"},
 	{"github.com/go-analyze/charts", "internal/evidence/page", "a curve is drawn for people and decides nothing"},
-	{"github.com/mattn/go-runewidth", "cmd/...", "how wide a cell of a table is"},
 }
 
 // effects are what changes durable state. They belong to internal/system/faultio, which

@@ -116,6 +116,7 @@ func Spell(options []Option) (argv []string) {
 	return argv
 }
 
+// LooksLikeFlag reports whether a word would be parsed as a flag.
 func LooksLikeFlag(word string) bool { return len(word) > 1 && word[0] == '-' }
 
 // Name returns the first word of the command, or "".
