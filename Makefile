@@ -144,7 +144,7 @@ vet:
 	$(GO) vet -tags $(TAGS) ./...
 
 # Lines that are new or changed since this commit keep to 120 columns.
-WIDTH_SINCE := e2b389a6
+WIDTH_SINCE := eb2371fe
 # The cheapest checks come first. Those that are tests also run with the other tests.
 lint: $(LINT) $(GOTESTSUM)
 	@! git ls-files -co --exclude-standard '*.go' ':!*/testdata/*' | xargs gofmt -l | sed 's/$$/: run gofmt/' | grep .

@@ -17,7 +17,8 @@ import (
 // needs no network, and shares the compiled packages with the tests.
 func runInOtherModule(t *testing.T, dir string, command ...string) (output string) {
 	t.Helper()
-	for _, args := range [][]string{{"mod", "init", "example.com/mover"}, {"work", "init", ".", fixture.Root(t)}, command} {
+	setUp := [][]string{{"mod", "init", "example.com/mover"}, {"work", "init", ".", fixture.Root(t)}}
+	for _, args := range append(setUp, command) {
 		run := exec.Command("go", args...)
 		run.Dir = dir
 		out, err := run.CombinedOutput()

@@ -24,9 +24,9 @@ var servers = serverChooser{
 	},
 }
 
-// guardProduction returns the guard of the locations that no copy may use: the paths and stores in production, the source's
-// configured server, and the server that an earlier migration of the Goal recorded. It connects to those servers only
-// if a server was given for the copies, since a private one cannot be production.
+// guardProduction returns the guard of the locations that no copy may use: the paths and stores in production, the
+// source's configured server, and the server that an earlier migration of the Goal recorded. It connects to those
+// servers only if a server was given for the copies, since a private one cannot be production.
 func guardProduction(ctx context.Context, source *cutover.Flow, production []string, given string) (*Guard, error) {
 	guard := &Guard{}
 	urls := []string{source.Server}

@@ -39,7 +39,10 @@ func (s serverChooser) Forbid(ctx context.Context, guard *Guard, servers []strin
 
 // Choose returns the server for the copies: the one at url or, if url is empty, a private server that stop
 // removes.
-func (s serverChooser) Choose(ctx context.Context, url, tenant string) (server *disposableServer, stop func() error, err error) {
+func (s serverChooser) Choose(
+	ctx context.Context,
+	url, tenant string,
+) (server *disposableServer, stop func() error, err error) {
 	stop = func() error { return nil }
 	private := url == ""
 	if private {

@@ -61,13 +61,15 @@ func (e *env) runDemoForPeople(ctx context.Context, t *tour.Teller, dir string, 
 	if err := guide.openGoal(dir, tour.Goal); err != nil {
 		return err
 	}
-	if err := demogoal.LabelPriorities(ctx, e.stores, guide.story.Flow.Goal().Ref(authority.KindFile, driver.AccessWrite)); err != nil {
+	journal := guide.story.Flow.Goal().Ref(authority.KindFile, driver.AccessWrite)
+	if err := demogoal.LabelPriorities(ctx, e.stores, journal); err != nil {
 		return err
 	}
 	freeze, promote := "freeze --to sqlite", "promote --yes"
 	if server != nil {
 		guide.story.ToServer(server)
-		guide.command.Line = guide.command.Line.WithGlobal("postgres", guide.story.Flow.Server).WithGlobal("tenant", tour.Tenant)
+		guide.command.Line = guide.command.Line.WithGlobal("postgres", guide.story.Flow.Server).
+			WithGlobal("tenant", tour.Tenant)
 		freeze = "freeze --to postgres --accept " + serversetup.NeedsHook + " --owner demo --reason disposable"
 		promote += " --accept " + hold.RehearsalMissing + " --owner demo --reason disposable"
 	}

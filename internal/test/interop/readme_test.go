@@ -216,7 +216,7 @@ func TestREADMEOpening(t *testing.T) {
 		clitest.Must(t, err)
 		shown := string(state)
 		if loopx.Release(newest).ShortensStateFile() {
-			shown += o.loopx(installed.loopx, project, "todo", "list", "--include-archived")
+			shown += o.loopx(installed.loopx, project, "--format=json", "todo", "list", "--include-archived")
 		}
 		if !strings.Contains(shown, kept) || !bytes.Contains(state, []byte("Go on")) {
 			t.Errorf("LoopX shows this of %s:\n%s", project, shown)
