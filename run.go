@@ -29,7 +29,7 @@ import (
 //	Holds        []Hold  the conditions found, as in Error
 //	Notes        []Note  remarks and warnings, for people
 type Plan struct {
-	PlanDetails
+	cutover.Plan // PlanDetails
 
 	execute Request // has the plan's digest; zero if the preview was refused
 }
@@ -53,7 +53,7 @@ func (g *Goal) Preview(ctx context.Context, r Request) (Plan, error) {
 	if result.Plan == nil {
 		return Plan{}, err
 	}
-	plan := Plan{PlanDetails: *result.Plan}
+	plan := Plan{Plan: *result.Plan}
 	plan.Notes = slices.Concat(plan.Notes, result.Notes)
 	if err == nil && len(result.Next) > 0 {
 		plan.execute = result.Next[0].Do

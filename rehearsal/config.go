@@ -30,7 +30,7 @@ type settings struct {
 	// migration folder is used.
 	SourceServer string
 	// Flow returns the migration engine for a copy, acting as the user who runs the rehearsal.
-	// Run refuses an engine with another Place or Folder, or with the source's state file or registry.
+	// The run refuses an engine with another Place or Folder, or with the source's state file or registry.
 	Flow  func(place authority.Place, registration fence.Registration) (*cutover.Flow, error)
 	Clock func() time.Time // nil means time.Now
 	// ID names the rehearsal. The default is a random one.
@@ -46,8 +46,7 @@ type settings struct {
 	Database func(url string) (*sql.DB, error)
 	// NoKV is the workbench for a NoKV arm; nil if there is none.
 	NoKV *Workbench
-	// Guard names production data, to which Run adds the source's files. It is required with a Server that
-	// [serverChooser.Choose] has not started, because only the caller knows the production databases.
+	// Guard names production data, to which the run adds the source's files.
 	Guard *Guard
 	// Workload builds the operations that run on every arm, given the source. The default is [FromHead] with
 	// [DefaultOperations].
@@ -58,13 +57,12 @@ type settings struct {
 	// With Keep, they are not removed afterwards.
 	Parent string
 	Keep   bool
-	// Output is the path that the caller will pass to [Save], or empty. Run refuses a path inside production, and
-	// writes no file.
+	// Output is the path of the result, or empty. The run refuses one inside production.
 	Output string
 	Watch  func(progress.Report)
 	// LoopX is run on copies of the arms; nil skips those checks.
 	LoopX *loopXProgram
-	// Strict sends LoopX all the requests that it must refuse, instead of the most important ones. Run then
+	// Strict sends LoopX all the requests that it must refuse, instead of the most important ones. The run then
 	// refuses arms on which it knows that LoopX cannot be checked.
 	Strict bool
 	// Witness verifies the arms a second time, with independent code. Without one, the rehearsal is

@@ -82,5 +82,5 @@ func TestBackupHasTheSamePlanWithoutAnAudit(t *testing.T) {
 	require.NoError(t, err)
 	digest, err := audited.Digest()
 	require.NoError(t, err)
-	assert.NoError(t, cutover.CheckSamePlan(plan.PlanDetails, migrate.Request{PlanDigest: digest}))
+	assert.NoError(t, cutover.CheckSamePlan(plan.Plan, migrate.Request{PlanDigest: digest}))
 }
