@@ -63,7 +63,7 @@ func TestDatabaseThatIsInUseIsNotMoved_Slow(t *testing.T) {
 	defer reader.Close()
 	reading, err := reader.BeginTx(t.Context(), nil)
 	require.NoError(t, err)
-	defer reading.Rollback()
+	defer func() { _ = reading.Rollback() }()
 	require.NoError(t, reading.QueryRowContext(t.Context(), "SELECT count(*) FROM commits").Scan(new(int)))
 	g.commit("only in the log")
 

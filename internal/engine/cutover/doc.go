@@ -131,6 +131,6 @@
 //	package   commands                    mark
 //	cutover   those above, resume, abort  the intent in the manifest
 //	transfer  restore, hand-over          transfer.json
-//	adopt     adopt                       the file "adopting"
+//	adopt     the command of that name    the file "adopting"
 //	sharing   join, leave                 joining.json (join only)
 package cutover

@@ -174,7 +174,6 @@ func badFiles(t testing.TB) map[string]badFile {
 }
 
 func TestBadFilesAreRefused(t *testing.T) {
-	const newer = `"loopx_migrate":{"schema_version":"loopx_migrate_backup_v9"}`
 	t.Parallel()
 	for name, bad := range badFiles(t) {
 		_, files, err := extract(t, bad.content, "shop")
