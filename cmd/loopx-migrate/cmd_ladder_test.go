@@ -173,7 +173,7 @@ func TestLadderKnowsNoOtherGoal(t *testing.T) {
 	if err := json.Unmarshal([]byte(r.Stdout), &said); err != nil || r.Exit != 0 {
 		t.Fatalf("exit %d, %v\n%s%s", r.Exit, err, r.Stdout, r.Stderr)
 	}
-	script, err := os.ReadFile(filepath.Join(fixture.Root(t), "ladder", "scripts", "freeze.binds.txtar"))
+	script, err := os.ReadFile(filepath.Join(fixture.Root(t), ladderScripts, "freeze.binds.txtar"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -36,7 +36,7 @@ func readGuarantees(t *testing.T) (all []guarantee) {
 	require.NoError(t, err)
 	comment := regexp.MustCompile(`(?m)^# guarantee: (.*); (.*); (.*)$`)
 	for _, c := range claims {
-		script := string(e2e.ContentOf(t, filepath.Join(fixture.Root(t), "ladder", "scripts", c.ID+".txtar")))
+		script := string(e2e.ContentOf(t, filepath.Join(fixture.Root(t), ladderScripts, c.ID+".txtar")))
 		if found := comment.FindStringSubmatch(script); found != nil {
 			require.Contains(t, guaranteeStages, found[1], c.ID)
 			all = append(all, guarantee{c, found[1], found[2], script, strings.Fields(found[3])})
@@ -76,7 +76,7 @@ func formatGuarantee(t *testing.T, g guarantee, packages map[string][]string) st
 		require.NotEmpty(t, packages[name], "%s: there is no test %s", g.ID, name)
 		tests = append(tests, fmt.Sprintf("%s `%s`", strings.Join(packages[name], ", "), name))
 	}
-	claim := fmt.Sprintf("[%s](../../ladder/scripts/%s.txtar)", g.ID, g.ID)
+	claim := fmt.Sprintf("[%s](../../%s/%s.txtar)", g.ID, ladderScripts, g.ID)
 	if _, command, found := strings.Cut(g.script, "\ntested-by "); found {
 		claim += ", only by `" + strings.TrimSpace(command) + "`"
 	}
@@ -138,3 +138,5 @@ func TestEachClaimLinksToASectionOfTheManual(t *testing.T) {
 		}
 	}
 }
+
+const ladderScripts = "internal/selftest/ladder/scripts"

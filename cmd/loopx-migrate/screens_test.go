@@ -89,7 +89,7 @@ func TestScreenRules(t *testing.T) {
 
 // goldenScreens returns the screens that the golden files show, by name.
 func goldenScreens(t *testing.T) map[string]string {
-	states, err := os.ReadFile(filepath.Join("..", "..", "position", "testdata", "screens.txt"))
+	states, err := os.ReadFile("../../internal/status/states/testdata/screens.txt")
 	scripts, unlisted := filepath.Glob(filepath.Join("testdata", "script", "*.txtar"))
 	slow, slowUnlisted := filepath.Glob(filepath.Join("testdata", "script", "slow", "*.txtar"))
 	if err != nil || unlisted != nil || slowUnlisted != nil {

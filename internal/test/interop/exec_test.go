@@ -138,14 +138,14 @@ func TestInstalledHookRepeatsOnlyAnUnsentRequestAtANewGateway(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir, received := listenAsGateways(t, c.gateways...)
-			sources, err := filepath.Abs("../../engine/sharing")
+			sources, err := filepath.Abs("../../loopx")
 			require.NoError(t, err)
 			program := filepath.Join(dir, "program")
 			require.NoError(t, fixture.WriteExecutable(program, []byte(script), 0o700))
 			settings := fixture.Canonical(map[string]any{"program": program, "home": dir})
 			require.NoError(t, os.WriteFile(filepath.Join(dir, "gateway.json"), settings, 0o600))
 			host := testHost(t).In(dir)
-			host.Sh(fmt.Sprintf("touch starts && cp '%[1]s/gateway/hook.cjs' '%[1]s/plain/plain.cjs' .", sources))
+			host.Sh(fmt.Sprintf("touch starts && cp '%[1]s/gateway/hook.cjs' '%[1]s/hook/plain.cjs' .", sources))
 
 			answer := host.RunJSON("node", "-e", call)
 
