@@ -132,7 +132,7 @@ func TestRunRefusesAFlowThatIsNotForTheCopy(t *testing.T) {
 				_, err := s.run(t.Context())
 
 				requireReason(t, err, c.wantReason)
-				assert.ErrorContains(t, err, "Config.Flow")
+				assert.ErrorContains(t, err, "settings.Flow")
 			})
 		}
 	}
