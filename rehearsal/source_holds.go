@@ -12,6 +12,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
 	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
 	"github.com/loopx-project/loopx-migrate/internal/format/notchecked"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/loopx"
@@ -22,7 +23,7 @@ import (
 // noteHoldsOfSource notes the holds that the real cutover raises, and that those of the copies cannot. A copy has no
 // registry and no project around it, and already has its new handoff mode. markdown is nil for a Goal in a store.
 func (r *run) noteHoldsOfSource(markdown *markdown.Goal) error {
-	holds, err := hold.OtherActivity(r.Place, r.Registration)
+	holds, err := discovery.OtherActivity(r.Place, r.Registration)
 	if err != nil {
 		return err
 	}

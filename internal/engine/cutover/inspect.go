@@ -9,6 +9,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
 	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/goal/moment"
 	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
@@ -91,7 +92,7 @@ func (f *Flow) inspectOnce(ctx context.Context) (Inspection, error) {
 	if err != nil {
 		return inspection, err
 	}
-	around, err := hold.OtherActivity(f.Place, f.Registration)
+	around, err := discovery.OtherActivity(f.Place, f.Registration)
 	inspection.Holds = append(inspection.Holds, around...)
 	hold.Sort(inspection.Holds)
 	inspection.record = record

@@ -104,6 +104,9 @@ func (p Plan) Digest() (string, error) {
 	if p.Command == CommandProject {
 		p = stripVolatilePlanFields(p)
 	}
+	const varies = reason.GoalIDUnchecked // a search may end in time in a preview, and not in its execution
+	p.Holds = slices.DeleteFunc(slices.Clone(p.Holds), func(h hold.Hold) bool { return h.Code == varies })
+	p.Accepted = slices.DeleteFunc(slices.Clone(p.Accepted), func(a manifest.Accepted) bool { return a.Hold == varies })
 	d, err := manifest.DigestOf(p)
 	return "sha256:" + d.String(), err
 }

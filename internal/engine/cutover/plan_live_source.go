@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/failure"
 	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
 	"github.com/loopx-project/loopx-migrate/internal/format/markdown"
+	"github.com/loopx-project/loopx-migrate/internal/goal/discovery"
 	"github.com/loopx-project/loopx-migrate/internal/goal/history"
 	"github.com/loopx-project/loopx-migrate/internal/goal/request"
 	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
@@ -183,7 +184,7 @@ func (pl planner) migrationHolds(ctx context.Context, p Plan, found storeops.Liv
 		}
 		holds = append(holds, long...)
 	}
-	around, err := hold.OtherActivity(pl.f.Place, pl.f.Registration)
+	around, err := discovery.OtherActivity(pl.f.Place, pl.f.Registration)
 	if err != nil {
 		return nil, err
 	}

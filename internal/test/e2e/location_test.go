@@ -106,6 +106,25 @@ func TestLocationOneIDInTwoProjects(t *testing.T) {
 	fixture.Unchanged(t, s.path("garden"), garden)
 }
 
+func TestLocationOneIDAlsoHoldsTheProjectThatTheMachineLists(t *testing.T) {
+	fixture.SkipIfShort(t)
+	s := newWorkspace(t, "80-one-goal-id-in-two-projects")
+	s.Dir = s.path("bakery")
+	const log = "runtime/goals/project-goal-goal/rollout-event-log.jsonl"
+	s.write(log, `{"event_kind": "todo_add", "goal_id": "project-goal-goal", "todo_id": "todo_hose"}`+"\n")
+	before := fixture.TreeHash(t, s.Home)
+
+	for _, command := range []string{"inspect", moveFiles, moveFiles + " --yes"} {
+		s.RunCLI(command).Want(t, 3, "goal_id_shared", s.path("garden/.codex"), s.path("bakery/.codex"))
+	}
+	fixture.Unchanged(t, s.Home, before)
+
+	// A plain copy names the same state file, and without the other project the Todo was only deleted by hand.
+	clitest.Must(t, os.RemoveAll(s.path("garden")))
+	clitest.Must(t, os.CopyFS(s.path("copy"), os.DirFS(s.path("bakery"))))
+	s.RunCLI(moveFiles + " --accept goal_id_unchecked --reason test --yes").OK(t)
+}
+
 func TestLocationRenamedProjectInEachPhase_Slow(t *testing.T) {
 	fixture.SkipIfShort(t)
 	t.Parallel()
