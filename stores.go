@@ -46,6 +46,7 @@ func (g *Goal) CreateCandidate(ctx context.Context, url string) (authority.Candi
 	if err != nil {
 		return nil, failure.Ensure(err)
 	}
+	ref.IsExport = true
 	candidate, err := g.Flow.Stores.Candidate(ctx, ref)
 	return candidate, failure.Ensure(err)
 }

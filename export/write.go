@@ -74,7 +74,7 @@ func writeAndVerifyTemp(
 ) (staged string, seal Seal, err error) {
 	t := &archiveWriter{header: header, projection: authority.Canonical("{}")}
 	write := func(out io.Writer) error { return t.write(ctx, out, source) }
-	if staged, err = atomicfile.Stage(path+".partial", 0o600, write); err != nil {
+	if staged, err = atomicfile.Stage(path+".partial", 0o600|faultio.Private, write); err != nil {
 		return "", Seal{}, err
 	}
 	if seal, err = VerifyFile(ctx, staged); err == nil && seal.SHA256 != t.digest {

@@ -44,7 +44,8 @@ type copier struct {
 
 func newCopier(g *storeops.Goal, path string) *copier {
 	goal := g.Place.GoalID()
-	return &copier{g: g, file: driver.Ref{Kind: authority.KindSQLite, Goal: goal, Path: path, Identity: Identity(goal)}}
+	file := driver.Ref{Kind: authority.KindSQLite, Goal: goal, Path: path, Identity: Identity(goal), IsExport: true}
+	return &copier{g: g, file: file}
 }
 
 // pausedError describes a state of the Goal that another command will end.

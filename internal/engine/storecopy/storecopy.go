@@ -48,6 +48,7 @@ func ToStore(ctx context.Context, g *storeops.Goal, from, to driver.Ref) (Result
 // copyAndVerify copies a history and verifies the copy. It reports a failure after the first write
 // as copy_unfinished.
 func copyAndVerify(ctx context.Context, g storeops.Goal, from, to driver.Ref) error {
+	to.IsExport = true
 	var written atomic.Bool
 	caller := g
 	g.Watch = func(p progress.Report) { written.Store(true); caller.ReportProgress(p) }

@@ -131,7 +131,7 @@ func makeWorkFolder(work string) error {
 	if err := faultio.RemoveAll(work); err != nil {
 		return err
 	}
-	if err := faultio.Mkdir(work, 0o700); err != nil {
+	if err := faultio.Mkdir(work, 0o700|faultio.Private); err != nil {
 		return err
 	}
 	return faultio.SyncDir(filepath.Dir(work))

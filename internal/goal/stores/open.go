@@ -255,6 +255,7 @@ func (o Opener) Candidate(ctx context.Context, ref driver.Ref) (authority.Candid
 		return nil, unsupportedKind(ref.Kind)
 	}
 	options := sqlitestore.CandidateOptions{Path: ref.Path, GoalID: ref.Goal, Identity: ref.Identity, BusyWait: o.Wait, Proved: ref.Proved}
+	options.IsExport = ref.IsExport
 	candidate, err := sqlitestore.OpenCandidate(ctx, options)
 	if errors.Is(err, authority.ErrMissing) {
 		candidate, err = sqlitestore.CreateCandidate(ctx, options)
@@ -267,7 +268,7 @@ func (o Opener) Candidate(ctx context.Context, ref driver.Ref) (authority.Candid
 
 func (o Opener) openJournalCandidate(ctx context.Context, ref driver.Ref) (authority.Candidate, error) {
 	candidate, err := filestore.OpenCandidate(ctx, filestore.CandidateOptions{Path: ref.Path, IdentityPath: ref.IdentityFile, GoalID: ref.Goal,
-		Identity: ref.Identity, Proofs: o.proofs})
+		Identity: ref.Identity, Proofs: o.proofs, IsExport: ref.IsExport})
 	if err != nil {
 		return nil, err
 	}

@@ -49,6 +49,8 @@ type Ref struct {
 	// Retained is the archive of the history that an earlier rollback to Markdown files saved, or
 	// "". A new history continues from it.
 	Retained string
+	// IsExport marks a copy outside the Goal, whose new file is private wherever it is.
+	IsExport bool
 	// Moving means that the store may be written while it is read, so a comparison does not check
 	// that its bytes stayed the same.
 	Moving bool

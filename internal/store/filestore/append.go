@@ -33,7 +33,7 @@ type appendResult struct {
 // replaceFile atomically rewrites the journal with its existing rows followed by the new ones.
 func (s *Store) replaceFile(ctx context.Context, b *commitBase, rows iter.Seq2[*row, error]) (appendResult, error) {
 	a, sum := s.newAppender(b), checksum.New()
-	err := atomicfile.ReplaceFrom(s.path, 0o600, func(out io.Writer) error {
+	err := atomicfile.ReplaceFrom(s.path, 0o600|s.private, func(out io.Writer) error {
 		defer b.close() // Windows does not replace a file that is open
 		return a.write(ctx, io.MultiWriter(out, sum), rows)
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/canonical"
 	"github.com/loopx-project/loopx-migrate/internal/system"
 	"github.com/loopx-project/loopx-migrate/internal/system/atomicfile"
+	"github.com/loopx-project/loopx-migrate/internal/system/faultio"
 )
 
 // CandidateOptions says where a candidate is built. Its folder must not contain a journal with another identity,
@@ -22,6 +23,8 @@ type CandidateOptions struct {
 	Identity     authority.Identity
 	// Proofs is as in Options.
 	Proofs *Proofs
+	// IsExport keeps the journal private, also in a folder that others may write to.
+	IsExport bool
 }
 
 // Candidate is a v1 journal that is being loaded. Each Flush writes the rows appended since the previous one by
@@ -61,6 +64,9 @@ func OpenCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error) 
 	}
 	if err := AdoptIdentity(o.IdentityPath, o.Identity); err != nil {
 		return nil, err
+	}
+	if o.IsExport {
+		store.private = faultio.Private
 	}
 	c := &Candidate{store: store}
 	head, err := store.Load(ctx)

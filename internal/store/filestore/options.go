@@ -3,6 +3,7 @@ package filestore
 import (
 	"cmp"
 	"context"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -50,6 +51,7 @@ type Store struct {
 	identityPath string
 	options      Options
 	proofs       *Proofs
+	private      fs.FileMode // faultio.Private for an export, or zero
 }
 
 var (

@@ -28,6 +28,8 @@ type CandidateOptions struct {
 	// BatchRows is the number of rows per SQLite transaction; zero means 4096. A batch also ends at 16 MiB of
 	// text.
 	BatchRows int
+	// IsExport keeps a new database private, also in a folder that others may write to.
+	IsExport bool
 }
 
 const (
@@ -100,6 +102,9 @@ func createCandidate(ctx context.Context, o CandidateOptions) (*Candidate, error
 	}
 	if who != noOccupant {
 		return nil, foreignStoreError("there is already an authority of this Goal")
+	}
+	if o.IsExport {
+		store.private = faultio.Private
 	}
 	if err := atomicfile.MkdirAll(filepath.Dir(o.Path), 0o700); err != nil {
 		return nil, err

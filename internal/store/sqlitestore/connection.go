@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/url"
 	"os"
 	"strings"
@@ -58,7 +59,8 @@ type connector struct {
 	driver.Connector
 	busy       time.Duration
 	journal    journalMode
-	createPath string // the database's path if connecting may create it, else empty
+	createPath string      // the database's path if connecting may create it, else empty
+	private    fs.FileMode // faultio.Private, or zero
 }
 
 var configureDriver sync.Once
@@ -90,7 +92,7 @@ func newConnector(path string, how access, busy time.Duration, mode journalMode)
 // Connect opens a connection, and fails unless every pragma reads back as it was set.
 func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
 	if c.createPath != "" {
-		if err := faultio.Born(c.createPath); err != nil {
+		if err := faultio.Born(c.createPath, 0o600|c.private); err != nil {
 			return nil, err
 		}
 	}
@@ -114,7 +116,7 @@ func (c *connector) inheritPermissions() error {
 	if err != nil || info.Size() > 0 {
 		return ignoreNotExist(err)
 	}
-	return faultio.Inherit(c.createPath)
+	return faultio.Inherit(c.createPath, 0o600|c.private)
 }
 
 func (c *connector) configure(ctx context.Context, conn driver.Conn) error {

@@ -1,6 +1,7 @@
 package sqlitestore
 
 import (
+	"io/fs"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -46,6 +47,8 @@ type Options struct {
 	BusyWait time.Duration
 	// Proofs is an audit cache to share with other stores. If nil, every View runs an audit.
 	Proofs *Proofs
+
+	private fs.FileMode // faultio.Private for a database that is created as an export, or zero
 }
 
 // DatabaseName is the file name LoopX gives a Goal's database.

@@ -50,6 +50,7 @@ func openSession(ctx context.Context, path string, how access, mode journalMode,
 	if err != nil {
 		return nil, err
 	}
+	link.private = o.private
 	pool := sql.OpenDB(link)
 	pool.SetMaxOpenConns(1)
 	conn, err := pool.Conn(ctx)

@@ -34,7 +34,7 @@ func OpenFile(path string, flag int, perm fs.FileMode) (*File, error) {
 	open := func() (err error) {
 		file, err = system.OpenFile(path, flag, perm)
 		if err == nil && flag&os.O_CREATE != 0 {
-			err = inheritAccess(file)
+			err = inheritAccess(file, perm)
 		}
 		return err
 	}
@@ -92,7 +92,7 @@ func mkdir(path string, perm fs.FileMode) error {
 	if err := os.Mkdir(path, perm); err != nil {
 		return err
 	}
-	return Inherit(path)
+	return Inherit(path, perm)
 }
 
 func mkdirAll(path string, perm fs.FileMode) error {

@@ -9,6 +9,10 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/system"
 )
 
+// Private, added to the mode of a new file or folder, keeps it from inheriting permissions. It is for what leaves a
+// Goal, such as a backup: whoever may write to that folder need not be one of the Goal's users.
+const Private = fs.ModeExclusive
+
 // Inherit gives a file or folder that this process has just created the access that its parent folder grants, as
 // far as this process is permitted to. If root created it, it is given to the folder's owner. If the folder is
 // writable by its group or by everyone, they get the owner's permissions. Otherwise users who share a Goal would
@@ -16,33 +20,33 @@ import (
 // or that has the sticky bit.
 //
 // OpenFile and Mkdir already do this. Call Inherit for files that other code created, such as a database driver. A
-// file of another user is left unchanged.
-func Inherit(path string) error {
+// file of another user is left unchanged. perm is the mode that it was created with, and may have [Private].
+func Inherit(path string, perm fs.FileMode) error {
 	file, err := system.OpenFile(path, os.O_RDONLY|system.NoFollow|system.NonBlock, 0)
 	if err != nil {
 		return err
 	}
-	return closeAndJoin(file, inheritAccess(file))
+	return closeAndJoin(file, inheritAccess(file, perm))
 }
 
-// Born creates an empty file with mode 0600 and the access inherited from its folder, before a database driver
+// Born creates an empty file with that mode and the access inherited from its folder, before a database driver
 // would create it readable by everyone. An existing file is left unchanged. Born is not counted as an effect: the
 // driver would create the file in its next call, so a kill in between leaves the same state as a kill inside the
 // driver.
-func Born(path string) error {
-	file, err := system.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL|system.NoFollow, 0o600)
+func Born(path string, perm fs.FileMode) error {
+	file, err := system.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL|system.NoFollow, perm)
 	if errors.Is(err, fs.ErrExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return closeAndJoin(file, inheritAccess(file))
+	return closeAndJoin(file, inheritAccess(file, perm))
 }
 
 // inheritAccess implements Inherit. It works on a descriptor, since in a shared folder the name may refer to
 // another file by now.
-func inheritAccess(file *os.File) error {
+func inheritAccess(file *os.File, perm fs.FileMode) error {
 	made, err := file.Stat()
 	if err != nil {
 		return err
@@ -61,7 +65,7 @@ func inheritAccess(file *os.File) error {
 		return err
 	}
 	mode := inheritedMode(made.Mode(), folder.Mode(), inGroup)
-	if mode == made.Mode() {
+	if mode == made.Mode() || perm&Private != 0 {
 		return nil
 	}
 	if err := file.Chmod(mode &^ fs.ModeDir); !system.Unsupported(err) {
