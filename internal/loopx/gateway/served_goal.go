@@ -99,7 +99,7 @@ func (g *servedGoal) withStore(ctx context.Context, method string, do func(drive
 	if err != nil {
 		return err
 	}
-	if method == "commit" {
+	if method == "commit" || method == "receipt" && ref.Tenant != "" { // only a writer can wait for a standby
 		ref.Access = driver.AccessWrite
 	}
 	if ref.Tenant == "" {

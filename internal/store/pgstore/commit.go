@@ -54,6 +54,7 @@ func (s *Store) commit(ctx context.Context, request authority.CommitRequest) (au
 	if err != nil {
 		return authority.Applied{}, err
 	}
+	s.recordReplicated(commitID{offered.OperationID, applied.Revision})
 	return applied, nil
 }
 
@@ -247,12 +248,20 @@ func (s *Store) resolveAmbiguousCommit(ctx context.Context, o *pendingCommit, ex
 	wait, cancel := s.ambiguousCommitContext(ctx)
 	defer cancel()
 	for {
-		err := s.runner.withRolledBackTx(wait, writeTx, func(in *session) error { return in.checkCommitApplied(wait, o, expected) })
-		if err == nil {
-			return expected, nil
-		}
+		var hasStandby bool
+		err := s.runner.withRolledBackTx(wait, writeTx, func(in *session) error {
+			err := in.checkCommitApplied(wait, o, expected)
+			hasStandby = in.waitsForStandby
+			return err
+		})
 		if class, _ := authority.DraftReason(err); class != "" {
 			return authority.Applied{}, err
+		}
+		if err == nil && hasStandby {
+			err = s.awaitStandby(wait, commitID{o.OperationID, expected.Revision})
+		}
+		if err == nil {
+			return expected, nil
 		}
 		if lockfile.Pause(wait, pollInterval) != nil {
 			return authority.Applied{}, refuse(authority.ClassAmbiguous, authority.ReasonOutcomeUnknown, sentenceUnknown).

@@ -81,6 +81,7 @@ type endpoint struct {
 	hosts       int
 	connectWait time.Duration // applies separately to connecting and to the first answer
 	heads       headCache
+	replicated  sync.Map // for each goalKey, the latest commitID that a synchronous standby would have
 
 	mu            sync.Mutex
 	pool          *pgxpool.Pool // made on first use

@@ -101,14 +101,26 @@ func headRowQuery(column, locking string) string {
 
 // Receipt returns an operation's receipts. It reads only that commit's rows, and does not verify the
 // history. An id with a NUL is ClassUnavailable, as in LoopX. An id with a lone surrogate is
-// ClassMissing, since LoopX would have stored it as a different id.
+// ClassMissing, since LoopX would have stored it as a different id. A writer gets a receipt only once the server's
+// synchronous standby has the commit.
 func (s *Store) Receipt(ctx context.Context, operationID string) (authority.Receipt, error) {
 	if err := checkReceiptID(operationID); err != nil {
 		return authority.Receipt{}, s.wrapError("receipt", err, defaultReadError)
 	}
-	return querySnapshot(ctx, s, "receipt", s.withSnapshot, func(ctx context.Context, in *session) (authority.Receipt, error) {
-		return in.readReceipt(ctx, operationID)
+	var found authority.Receipt
+	var hasStandby bool
+	err := s.withSnapshot(ctx, func(in *session) (err error) {
+		found, err = in.readReceipt(ctx, operationID)
+		hasStandby = in.waitsForStandby
+		return err
 	})
+	if err == nil && hasStandby && s.options.Mode == ReadWrite {
+		err = s.awaitStandby(ctx, commitID{operationID, found.Revision})
+	}
+	if err != nil {
+		return authority.Receipt{}, s.wrapError("receipt", err, defaultReadError)
+	}
+	return found, nil
 }
 
 func checkReceiptID(id string) error {

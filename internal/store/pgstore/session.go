@@ -32,6 +32,8 @@ type session struct {
 	standby    bool            // known once the first flush has begun
 	whyStandby diagnosis.Cause // likewise
 	readOnly   bool            // likewise: default_transaction_read_only is on
+	// waitsForStandby, likewise, says that the server takes writes, and that a COMMIT waits for a synchronous standby.
+	waitsForStandby bool
 	// tables rewrites LoopX's table names to read the quarantine instead; normally nil.
 	tables *strings.Replacer
 	states stateReader // tracks the state across the rows read

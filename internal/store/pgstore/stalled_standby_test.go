@@ -117,6 +117,40 @@ func TestNothingEndsTheWaitForASynchronousStandby_Slow(t *testing.T) {
 	})
 }
 
+// Ending the waiting session makes the commit visible, as a restart of the primary does.
+func TestVisibleCommitIsNotAcknowledgedBeforeTheStandbyHasIt_Slow(t *testing.T) {
+	t.Parallel()
+	b := newTestDBOn(t, pgtest.Own(t).Database(t))
+	server := Server{DSN: b.DSN(b.runtime), CommitWait: 5 * time.Second, LockWait: time.Second}
+	open := func(goal string, mode Mode) *Store {
+		return openStore(t, Options{Server: server, Tenant: "tenant-a", GoalID: goal, Mode: mode})
+	}
+	const endWaiting = "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+	healthy := open(freshGoal(), ReadWrite)
+	_, err := healthy.Commit(t.Context(), newCommitRequest(authority.Applied{}, "answered"))
+	require.NoError(t, err)
+	c := b.startStalledCommit(t, server)
+
+	b.Exec(t, endWaiting)
+
+	requireReason(t, "the commit", <-c.outcome, authority.ClassAmbiguous, authority.ReasonOutcomeUnknown)
+	b.Exec(t, endWaiting)
+	_, err = open(c.store.GoalID(), ReadOnly).Receipt(t.Context(), "stalled")
+	require.NoError(t, err, "the commit is visible")
+	again := open(c.store.GoalID(), ReadWrite)
+	_, err = again.Receipt(t.Context(), "stalled")
+	requireReason(t, "the receipt", err, authority.ClassUnavailable, authority.ReasonReadUnavailable)
+	assert.Contains(t, diagnosis.Of(err).What, "synchronous standby")
+	_, err = healthy.Receipt(t.Context(), "answered")
+	require.NoError(t, err, "the receipt after an ordinary write waits for nobody")
+
+	b.WaitForNobody(t)
+
+	receipt, err := again.Receipt(t.Context(), "stalled")
+	require.NoError(t, err)
+	assert.EqualValues(t, 2, receipt.Cursor)
+}
+
 func TestWhoeverWaitsBehindAStalledCommitIsSentToTheStandby_Slow(t *testing.T) {
 	t.Parallel()
 	b := newTestDBOn(t, pgtest.Own(t).Database(t))

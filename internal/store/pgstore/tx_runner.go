@@ -209,9 +209,11 @@ func (s *session) finish(ctx context.Context, conn *pgxpool.Conn) {
 // the identity takes exclusively. It ends with the transaction, so a pooler cannot leave it held.
 const identityLock = "SELECT pg_advisory_xact_lock_shared(5522768808912313929)"
 
-// settingsQuery asks whether the server is a standby or read-only, and applies the settings that every transaction
-// needs. It keeps the administrator's statement_timeout if that is shorter. JIT would compile each page's query anew.
+// settingsQuery asks whether the server is a standby, is read-only or has a synchronous standby, and applies the
+// settings that every transaction needs. It keeps the administrator's statement_timeout if that is shorter. JIT would
+// compile each page's query anew.
 const settingsQuery = `SELECT pg_is_in_recovery(), current_setting('default_transaction_read_only')::boolean,
+	current_setting('synchronous_standby_names') <> '',
 	set_config('loopx.tenant_id', $1, TRUE), set_config('lock_timeout', $2, TRUE),
 	set_config('loopx_migrate.pass', $3, TRUE), set_config('enable_sort', $4, TRUE), set_config('loopx_migrate.operation', $5, TRUE),
 	set_config('idle_in_transaction_session_timeout', $6, TRUE), set_config('row_security', 'on', TRUE),
@@ -260,6 +262,7 @@ func (s *session) queueBegin(ctx context.Context) {
 			s.whyStandby = s.runner.diagnoseStandby(ctx, s.conn)
 		}
 		s.readOnly = values[1][0] == 1
+		s.waitsForStandby = values[2][0] == 1 && !s.standby && !s.readOnly
 		return nil
 	}, settings, s.tenant, max(1, s.runner.server.LockWait.Milliseconds()), s.options.passID, !s.options.stream, encodeOperation(s.lead.Doing),
 		serverTimeout(ctx, s.options.idleLimit), serverTimeout(ctx, statement), s.tag)
