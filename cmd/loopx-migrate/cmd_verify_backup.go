@@ -18,6 +18,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/store/storename"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
 	"github.com/loopx-project/loopx-migrate/internal/text/human"
+	"github.com/loopx-project/loopx-migrate/internal/text/reason"
 )
 
 // isBackupPath reports whether arg is the path of a backup, rather than a store's URL or path. For a store's
@@ -83,14 +84,17 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*output.Answer,
 			row.VerifiedGoal, err = transfer.Verify(ctx, e.stores, choice.File, choice.GoalID)
 			damaged = append(damaged, choice.File.Damaged()...)
 		}
+		if err == nil {
+			err = transfer.CheckContinuity(ctx, e.stores, choice, row.VerifiedGoal)
+		}
 		if choice.Path != path {
 			row.File = filepath.Base(choice.Path)
 		}
 		if err != nil {
-			refusal := failure.AsRefusal(err)
-			if refusal.Kind != failure.KindRefused || refusal.Reason == "no_space" { // this error does not mean that the backup is bad
+			if !transfer.IsBadBackup(err) {
 				return nil, err
 			}
+			refusal := failure.AsRefusal(err)
 			row.Reason, row.Sentence, failed = refusal.Reason, refusal.Sentence, append(failed, refusal)
 		}
 		rows = append(rows, row)
@@ -104,7 +108,7 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*output.Answer,
 		goals = rows[0].GoalID
 	}
 	t := backupGoalsTable(rows)
-	verified := "Verified the newest backup of " + goals + ". Earlier ones were not read."
+	verified := "Verified the newest backup of " + goals + "."
 	if file := choices[0].File; choices[0].Path == path {
 		facts["backup_sha256"], facts["created_at"], facts["hand_over"] = file.SHA256.String(), file.Created, file.HandOver
 		verified = "Verified every file and commit in the backup of " + goals + "."
@@ -121,6 +125,9 @@ func (e *env) verifyBackup(ctx context.Context, c *cli.Context) (*output.Answer,
 	a.Fact("backup", facts, "goals", rows)
 	a.Show(t)
 	switch {
+	case len(failed) > 0 && failed[0].Reason == reason.BackupHistoryLost:
+		return a, failure.Refuse(failure.KindRefused, reason.BackupHistoryLost,
+			"a newest backup lacks commits that earlier ones have").WithRemedy(advice.For(failed[0]).Remedy())
 	case len(failed) > 0:
 		return a, failure.Refuse(failure.KindRefused, failed[0].Reason, "%d of the backup's %s cannot be restored", len(failed), human.Count(len(rows), "Goal")).
 			WithRemedy(advice.For(failed[0]).Remedy())

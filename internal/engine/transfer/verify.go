@@ -30,6 +30,8 @@ type VerifiedGoal struct {
 	OperationID string           `json:"operation_id,omitempty"`
 	Todos       int              `json:"todos"`
 	Omitted     []string         `json:"omitted,omitempty"`
+
+	operations []string // of all commits, in order
 }
 
 // Verify unpacks one Goal of a backup in the temporary folder, and verifies every commit. It reads no runtime
@@ -86,6 +88,7 @@ func (v *VerifiedGoal) audit(ctx context.Context, history authority.Auditor) err
 	var newest authority.Canonical
 	_, err := history.Audit(ctx, nil, func(row authority.Row) error {
 		v.Cursor, v.OperationID, newest = row.Cursor, row.OperationID, append(newest[:0], row.Projection...)
+		v.operations = append(v.operations, row.OperationID)
 		return nil
 	})
 	switch {

@@ -42,6 +42,8 @@ type Choice struct {
 	// Misdated is the path of the Goal's newest file if it is dated in the future, and another is not. Hidden is then
 	// the newest of those others, which may have been written later.
 	Misdated, Hidden string
+	// Earlier has the paths of the same project's other backups, newest first.
+	Earlier []string
 }
 
 // listedBackup is one Goal in one backup file of a folder.
@@ -193,6 +195,11 @@ func chooseNewest(ctx context.Context, files []listedBackup) Choice {
 		}
 		if j := slices.IndexFunc(files[i:], func(l listedBackup) bool { return l.project != "" && l.project != newest.project }); j >= 0 && err == nil {
 			c.OtherProject = files[i+j].project
+		}
+		for _, earlier := range files[i+1:] {
+			if earlier.project == newest.project {
+				c.Earlier = append(c.Earlier, earlier.path)
+			}
 		}
 		break
 	}

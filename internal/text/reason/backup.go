@@ -1,5 +1,8 @@
 package reason
 
+// BackupHistoryLost is the failure of a folder in which a Goal's newest backup does not continue the earlier ones.
+const BackupHistoryLost = "backup_history_lost"
+
 func init() {
 	register("Recovery",
 		failure("backup_unreadable", 3, "The backup cannot be opened or read.", "Check its path and permissions.").adviseNothing(),
@@ -10,6 +13,9 @@ func init() {
 		failure("backup_lacks_goal", 3, "The backup has no Goal of that id.", "Give one of the ids that the message lists.").adviseNothing().explainOnly(),
 		failure("backup_lacks_history", 3, "The backup lists the Goal but not its commits. LoopX does not back up a Goal in PostgreSQL.",
 			"Use another backup. `export --to backup:FILE` backs up a Goal in any store.").adviseNothing().explainOnly(),
+		failure(BackupHistoryLost, 3, "A Goal's newest backup in a folder lacks commits that earlier ones have.",
+			"Restore the named file. If you gave those commits up, move it and the Goal's earlier backups to a subfolder.").
+			adviseNothing().explainOnly(),
 		failure("backup_outdated", 3, "A store on this host, or a server that the Goal has left, has every commit of the backup, and more.",
 			"Follow `status`, or write that store to an archive with `export --from` and restore the archive. `--take backup:history` gives its later commits up.").adviseCommand("status"),
 		failure("goal_exists", 3, "The Goal is already here and no part of it is missing, or another project uses its id.",
