@@ -112,7 +112,11 @@ func TestAHostsHeadAlwaysEqualsTheServices_Slow(t *testing.T) {
 	r, random := newServiceRig(t, time.Minute), rand.New(rand.NewPCG(7, 7))
 	place, wire, ask := r.joinThroughProxy()
 	restore := r.snapshot()
-	putBack := func() { restore(); require.NoError(t, os.RemoveAll(filepath.Join(r.place.Migration(), "seen.json"))) }
+	putBack := func() { // both hosts accept the loss
+		restore()
+		require.NoError(t, os.RemoveAll(filepath.Join(r.place.Migration(), "seen.json")))
+		require.NoError(t, os.RemoveAll(filepath.Join(place.Migration(), "seen.json")))
+	}
 	other := func(operation string) {
 		now := r.ask("load")
 		r.expect(r.ask("commit", fields{"expected_provider_revision": now["provider_revision"], "operation_id": operation,

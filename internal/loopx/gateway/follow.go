@@ -208,7 +208,7 @@ func (s *server) keepJoinedGoalCurrent(ctx context.Context, place authority.Plac
 		for {
 			select {
 			case n := <-latest:
-				w.report(ctx, todos.follow(ctx, n.joinedGoal, n.Description))
+				w.report(ctx, todos.follow(ctx, s.withSeenCommit(n.joinedGoal), n.Description))
 			case <-ctx.Done():
 				return
 			}

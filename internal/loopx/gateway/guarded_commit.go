@@ -28,9 +28,7 @@ func (s *server) admitCommit(ctx context.Context, place authority.Place, ref dri
 	g := &storeops.Goal{Place: place, Folder: manifest.Open(place), Stores: s.Stores, Server: ref.Server}
 	guard, err := storeops.AdmitCommit(ctx, g, ref, s.identifyDatabase(ctx, g))
 	if err != nil {
-		if err := storeops.SaveStateFile(place); err != nil && !s.throttleLog() {
-			s.Log.Error("cannot save the state file, which may show lost commits", "goal", place.GoalID(), "error", err)
-		}
+		s.saveStateFile(place)
 	}
 	return guard, err
 }

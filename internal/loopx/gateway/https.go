@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -255,6 +256,11 @@ func (g *servedGoal) answerCall(r *http.Request, header http.Header, out timedWr
 	}
 	ctx, cancel := context.WithTimeout(ctx, g.Timeout)
 	defer cancel()
+	if slices.Contains([]string{"load", "receipt", "commit"}, asked.method) {
+		if err := g.checkSeenCommit(ctx, asked.arguments); err != nil {
+			return asked, err
+		}
+	}
 	var answer object
 	switch asked.method {
 	case "identity":

@@ -245,6 +245,7 @@ func (s *server) relayToService(ctx context.Context, out io.Writer, place author
 		return s.confirmAgentTurn(ctx, out, place, r)
 	}
 	delete(r.arguments, "runtime_root")
+	addSeenCommit(place, r.arguments)
 	switch r.method {
 	case "identity":
 		return send(out, identityReply(r.identity))
@@ -257,6 +258,7 @@ func (s *server) relayToService(ctx context.Context, out io.Writer, place author
 		if err != nil {
 			return s.sendError(out, r, err)
 		}
+		s.saveStateFileAfterLoss(place, answer)
 		_, err = out.Write(answer)
 		return err
 	}
@@ -282,6 +284,7 @@ func (s *server) relayCommit(ctx context.Context, out io.Writer, place authority
 	if err != nil {
 		return s.sendError(out, r, err)
 	}
+	s.saveStateFileAfterLoss(place, text)
 	_, err = out.Write(text)
 	// Record the commit after answering, so that the agent does not wait for that.
 	if answer := parseObject(text); answer.Text("status") == "applied" {

@@ -133,15 +133,19 @@ func (r *serviceRig) joined() (place authority.Place, relay func(method string, 
 	require.NoError(r.T, fence.Select(place, fence.Selection{Provider: authority.KindPostgreSQL, GoalID: "shop", TenantID: ServiceTenant, StoreIdentity: r.alias()}))
 	require.NoError(r.T, Link{Endpoint: r.Endpoint, Token: r.token, Alias: r.alias()}.Save(place))
 	return place, func(method string, changes ...fields) {
-		line, err := io.ReadAll(r.body(method, changes...))
-		require.NoError(r.T, err)
-		call, err := parseRequest(line)
-		require.NoError(r.T, err)
-		var answer strings.Builder
-		if require.NoError(r.T, newServer(Config{}).relayToService(r.Context(), &answer, place, call)); !strings.Contains(answer.String(), `"applied"`) {
-			r.Fatalf("the relay answers %s", &answer)
-		}
+		require.Contains(r.T, r.relay(place, method, changes...), `"applied"`)
 	}
+}
+
+// relay returns the answer to an agent's call on a joined host.
+func (r *serviceRig) relay(place authority.Place, method string, changes ...fields) string {
+	line, err := io.ReadAll(r.body(method, changes...))
+	require.NoError(r.T, err)
+	call, err := parseRequest(line)
+	require.NoError(r.T, err)
+	var answer strings.Builder
+	require.NoError(r.T, newServer(Config{}).relayToService(r.Context(), &answer, place, call))
+	return answer.String()
 }
 
 func TestAJoinedHostKeepsACommitThatTheServiceLost(t *testing.T) {
@@ -171,7 +175,10 @@ func TestAJoinedHostKeepsACommitThatTheServiceLost(t *testing.T) {
 		if missing() != 1 {
 			t.Errorf("at cursor %d the loss is not noticed", cursor)
 		}
-		relay("commit", after(cursor, fmt.Sprint("later-", cursor)))
+		for _, method := range []string{"load", "receipt", "commit"} {
+			require.Contains(t, r.relay(place, method, after(cursor, "refused")), "commits_missing", method)
+		}
+		r.commitLocally(fmt.Sprint("later-", cursor))
 		recordSeenCursor(t.Context(), place, stores.(linkedStores).client, authority.Cursor(cursor+1))
 	}
 	require.NoError(t, manifest.Open(place).ResetSeen(manifest.Seen{}))
@@ -179,6 +186,8 @@ func TestAJoinedHostKeepsACommitThatTheServiceLost(t *testing.T) {
 	if seen := seenAt(t, place); missing() != 0 || seen.Cursor != 4 {
 		t.Errorf("after adopt, %d commits of %+v are missing", missing(), seen)
 	}
+	require.Contains(t, r.relay(place, "load"), `"loaded"`)
+	relay("commit", after(4, "after-adopt"))
 	linked, err := stores.Open(t.Context(), driver.Ref{Kind: authority.KindPostgreSQL, Goal: "shop", Tenant: ServiceTenant})
 	require.NoError(t, err)
 	_, err = linked.Commit(t.Context(), authority.CommitRequest{OperationID: "upgrade-head"})

@@ -153,9 +153,13 @@ func TestALostLeaseIsNotIssuedAgain_Slow(t *testing.T) {
 				desk.Expect("loopx-migrate status", 6, "missing")
 				desk.Sh(accept + "other_commits:2")
 			}
-			laptop.Sh(underExec + "todo add --role agent --text Later" + onShop)
+			desk.Sh("loopx todo add --role agent --text Later" + onShop)
+			laptop.Expect(underExec+"todo add --role agent --text Refused"+onShop, 1, "lacks commits")
+			laptop.Expect(underExec+"todo list"+onShop, 1, "lacks commits")
+			laptop.Expect("cat ~/.loopx/authority-transition/loopx-migrate/*/quarantine/loss-*/state.md", 0, todo)
 			laptop.Expect("loopx-migrate status", 6, "the service has lost commits")
 			laptop.Sh(accept + "commits_missing:3 && loopx-migrate status")
+			laptop.Expect(underExec+"todo list"+onShop, 0, "Later")
 			desk.Expect("loopx "+acquires(todo, "ana", "3600"), 0, `"lease_epoch":3`)
 		})
 	}
