@@ -105,6 +105,14 @@ func TestConfirmationFlagsAreCheckedFirst(t *testing.T) {
 	fixture.Unchanged(t, l.Home, before)
 }
 
+func TestPreviewOfAllGoalsProposesNoSingleHandoffMode(t *testing.T) {
+	t.Parallel()
+	l := e2e.NewManyGoals(t, 2)
+
+	l.RunCLI("cutover --all --to sqlite").Want(t, 3, "Add `--handoff-mode auto`").
+		WantAbsent(t, "--handoff-mode soft_claim", "--handoff-mode hard_lease")
+}
+
 func TestEverySpellingOfAStoreIsTaken(t *testing.T) {
 	t.Parallel()
 	program := describeProgram(newEnv("loopx-migrate", nil, nil).app())

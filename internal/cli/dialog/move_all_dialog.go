@@ -263,6 +263,10 @@ func (b *batch) holdsTable() screen.Table {
 			case group.Code == hold.LeaseActive: // the hold's own text makes no sense without the Todo's id
 				found.Add(row.Goal, group.Code, reason.Of(group.Code).Summary)
 				remedies[group.Code] = reason.Of(group.Code).Remedy
+			case group.Code == hold.ModeUnsaid: // the hold's own remedy names a mode, which may stop another Goal's agents
+				found.Add(row.Goal, group.Code, render.Hold(group))
+				remedies[group.Code] = "add `--handoff-mode auto`, which chooses `hard_lease` for a Goal whose agents " +
+					"have taken leases, and otherwise `soft_claim`"
 			case reason.Of(group.Code).OfValue: // each Goal has other values, so their rows are not merged
 				lines := append([]string{group.Means()}, render.HoldSubjects(group)...)
 				text := screen.Coded(strings.Join(lines, "; "), group.Code)
