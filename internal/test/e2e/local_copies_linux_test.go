@@ -76,11 +76,11 @@ func (m copiedMachine) migrationFolderOf(goal string) *manifest.Folder {
 // readRecipe returns the first block of lost-server.md in a language, with this machine's paths.
 func (m copiedMachine) readRecipe(language string) string {
 	block := CodeBlocks(m.t, filepath.Join(fixture.Root(m.t), "docs", "lost-server.md"), language)[0]
-	return strings.NewReplacer("/mnt/drive", filepath.Join(m.Home, "mnt"), "%h/go/bin/loopx-migrate ", "").Replace(block)
+	return strings.NewReplacer("/mnt/drive", filepath.Join(m.Home, "mnt"), "%h", m.Home).Replace(block)
 }
 
 func (m copiedMachine) readUnitsCommand() string {
-	return regexp.MustCompile(`ExecStart=(.*)`).FindStringSubmatch(m.readRecipe("ini"))[1]
+	return regexp.MustCompile(`ExecStart=/usr/bin/env loopx-migrate (.*)`).FindStringSubmatch(m.readRecipe("ini"))[1]
 }
 
 func (m copiedMachine) startUnit() *clitest.Process {
@@ -123,6 +123,18 @@ func (m copiedMachine) commitAndAwait(goal, operation string) {
 func (m copiedMachine) acceptLoss(goal string) {
 	preview := m.Ask("--goal-id "+goal+" adopt").Want(m.t, 3, "commits_missing")
 	m.RunJSON(append(preview.NextAccepted(m.t), "--yes")...).OK(m.t)
+}
+
+func TestUnitFindsTheProgramOfEitherInstaller_Slow(t *testing.T) {
+	m := newCopiedMachine(t, 1, 1)
+	unit := regexp.MustCompile(`Environment=(.*)\nExecStart=(.*)`).FindStringSubmatch(m.readRecipe("ini"))
+	require.NotNil(t, unit)
+
+	for _, folder := range []string{"~/.local/bin", "~/go/bin"} {
+		m.Sh("mkdir -p " + folder + ` && ln -s "$(command -v loopx-migrate)" ` + folder)
+		m.Sh(unit[1] + " " + unit[2] + " --for 1ms")
+		m.Sh("rm " + folder + "/loopx-migrate")
+	}
 }
 
 func TestOneProcessCopiesGoalsAsTheyComeAndGo_Slow(t *testing.T) {

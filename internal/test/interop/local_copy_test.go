@@ -29,7 +29,7 @@ func (c *customer) localCopy() string {
 
 // readRecipe returns a block of lost-server.md with this customer's paths.
 func (c *customer) readRecipe(language, containing string) string {
-	paths := strings.NewReplacer("/mnt/drive", c.Home, "%h/go/bin/", "")
+	paths := strings.NewReplacer("/mnt/drive", c.Home, "/usr/bin/env ", "")
 	return paths.Replace(firstBlock(c.T, "docs/lost-server.md", language, containing))
 }
 
