@@ -76,6 +76,13 @@ func (e *env) chooseFileInFolder(ctx context.Context, g globals, folder string) 
 	case newest.Path == "":
 		return explainGoalNotInFolder(ctx, folder, g.GoalID)
 	}
+	around, err := e.readSurroundings()
+	if err == nil {
+		err = transfer.CheckNamesakes(newest, g.Choice, around)
+	}
+	if err != nil {
+		return "", err
+	}
 	return newest.Path, nil
 }
 

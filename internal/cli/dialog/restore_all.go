@@ -334,5 +334,19 @@ func (r *restoreBatch) summarize(a *output.Answer) error {
 		return failure.Refuse(failure.KindRefused, "folder_missing", "none of the projects was found at the path that is listed for it").
 			WithRemedy("check the projects out at those paths; only a project that is elsewhere needs its own command, in its folder")
 	}
-	return r.blockedGoalsError(a)
+	return cmp.Or(r.blockedGoalsError(a), r.unrestoredGoalsError())
+}
+
+// unrestoredGoalsError fails a batch that has skipped a Goal without a record that it lives elsewhere. That a Goal was
+// uninstalled is only inferred, and a lost one can look the same.
+func (r *restoreBatch) unrestoredGoalsError() error {
+	left := slices.DeleteFunc(r.rowsWithStatus(goalSkipped), func(row *goalRow) bool {
+		return row.Reason != "folder_missing" && row.Reason != "goal_not_registered"
+	})
+	if len(left) == 0 {
+		return nil
+	}
+	return failure.Refuse(failure.KindRefused, "goals_blocked", "%s cannot be restored, first %s: %s",
+		human.Count(len(left), "Goal"), left[0].Goal, left[0].Sentence).
+		WithRemedy("run the Goal's own command in its project; if the Goal is no longer wanted, move its files away")
 }

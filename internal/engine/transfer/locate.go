@@ -14,6 +14,7 @@ import (
 	"github.com/loopx-project/loopx-migrate/internal/goal/backup"
 	"github.com/loopx-project/loopx-migrate/internal/goal/locate"
 	"github.com/loopx-project/loopx-migrate/internal/system/pathname"
+	"github.com/loopx-project/loopx-migrate/internal/text/cmdline"
 )
 
 // Locate finds the Goal in a backup and the place to restore it to. Neither the project's registry nor the runtime
@@ -49,6 +50,27 @@ func KeepGoalsOfProject(ids []string, c locate.Choice, around fence.Surroundings
 	}
 	project, _ := registry.Read(at.Path) // a damaged registry lists nothing
 	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return project.Entry(id) == nil })
+}
+
+// CheckNamesakes refuses a folder in which two projects have backups under one Goal id, unless the newest one is of
+// the project into which [Locate] restores.
+func CheckNamesakes(newest backup.Choice, c locate.Choice, around fence.Surroundings) error {
+	if newest.OtherProject == "" {
+		return nil
+	}
+	at, err := locateRegistry(c, around)
+	if err != nil {
+		return err
+	}
+	project := FindProject(newest.File, newest.GoalID, around.Home)
+	isHere := func(path string) bool { return path != "" && pathname.Same(path, at.Project) }
+	if isHere(project.Old) || isHere(project.New) {
+		return nil
+	}
+	return failure.Refuse(failure.KindRefused, "backup_ambiguous",
+		"the folder has backups of a Goal %s from two projects, and the newest is not of this one", newest.GoalID).
+		WithRemedy("give a file instead of the folder: " + cmdline.Shell([]string{newest.OtherFile}) + " for " +
+			newest.OtherProject + ", or " + cmdline.Shell([]string{newest.Path}) + " for " + project.Old)
 }
 
 // locateRegistry returns the registry that the user has named, or else that of the working directory.

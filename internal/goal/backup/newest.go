@@ -37,8 +37,8 @@ type Choice struct {
 	// HandOver is the path of a later hand-over, or "". The Goal may be live where that was restored.
 	HandOver string
 	// OtherProject is set if the folder has an earlier backup with the same Goal id from another project, and
-	// names that project.
-	OtherProject string
+	// names that project. OtherFile is the newest such backup.
+	OtherProject, OtherFile string
 	// Misdated is the path of the Goal's newest file if it is dated in the future, and another is not. Hidden is then
 	// the newest of those others, which may have been written later.
 	Misdated, Hidden string
@@ -194,7 +194,7 @@ func chooseNewest(ctx context.Context, files []listedBackup) Choice {
 			}
 		}
 		if j := slices.IndexFunc(files[i:], func(l listedBackup) bool { return l.project != "" && l.project != newest.project }); j >= 0 && err == nil {
-			c.OtherProject = files[i+j].project
+			c.OtherProject, c.OtherFile = files[i+j].project, files[i+j].path
 		}
 		for _, earlier := range files[i+1:] {
 			if earlier.project == newest.project {

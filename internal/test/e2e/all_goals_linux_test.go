@@ -75,8 +75,10 @@ func TestRestoreOfAllGoalsSkipsThoseThatHaveLeft(t *testing.T) {
 	m.failOverTo(m.workAfterDumpIn("g00"))
 
 	m.RunCLI("restore "+m.folder()+" --all --yes").
-		Want(t, 0, "1 done, 2 skipped", "skip: it was handed over", "skip: its project was not found").
+		Want(t, 3, "1 done, 2 skipped", "skip: it was handed over", "1 Goal cannot be restored, first g02").
 		WantAbsent(t, "after-accepting-a-loss")
+	m.Sh("rm " + m.folder() + "/g02-* " + m.fileOf("g02"))
+	m.RunCLI("restore "+m.folder()+" --all --yes").Want(t, 0, "skip: it was handed over")
 
 	m.RunCLI("status --all").Want(t, 0, "g01: it was handed over")
 }

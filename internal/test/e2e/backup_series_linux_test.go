@@ -54,3 +54,22 @@ func TestVerifyFailsOnEveryNightAfterAGoalHasLostItsHistory(t *testing.T) {
 	}
 	user.Expect(verify, 0, "Verified the newest backup")
 }
+
+func TestFolderWithBackupsOfTwoProjectsGivesNeitherTheOthersGoal(t *testing.T) {
+	t.Parallel()
+	drive := t.TempDir()
+	first := openMigratedHome(t)
+	own := backUpInto(t, first, drive)
+	second := openCase(t, "167-home-copied-to-a-new-laptop")
+	second = enterHome(second, filepath.Join(second.Dir, "ana"))
+	second.Sh("cd && mv project other && grep -rl /ana/project . | xargs -r sed -i 's#/ana/project#/ana/other#g'")
+	second = second.In(filepath.Join(second.Home, "other"))
+	second.Sh(migrateBakery)
+	backUpInto(t, second, drive)
+	restore := "rm -rf ~/.loopx .loopx .codex && loopx-migrate restore --yes "
+
+	first.Expect(restore+drive, 3, "backup_ambiguous", filepath.Base(own))
+
+	first.Expect(restore+own, 0, "Restored bakery")
+	second.Expect(restore+drive, 0, "Restored bakery")
+}

@@ -230,7 +230,7 @@ func (h mixedHome) checkLaggingFailover(t *testing.T) {
 
 	restored := pasteLastCommand(t, operator, operator.Shell("loopx-migrate status --all"))
 
-	restored.Want(t, 0, "3 done", "skip: it was uninstalled", "skip: its project was not found")
+	restored.Want(t, 3, "3 done", "skip: it was uninstalled", "skip: its project was not found")
 	for _, goal := range inUse {
 		h.inProject(goal).Expect("loopx todo list --goal-id "+goal, 0, "acknowledged")
 		h.addTodo(goal, "later")

@@ -9,6 +9,8 @@ func init() {
 		failure("backup_invalid", 3, "The file is no backup, is damaged, or has a member that is unsafe to unpack.", "Copy the file again, or use another backup.").adviseNothing(),
 		failure("backup_form", 3, "The backup is in a form that cannot be restored as it is, such as zip, xz or an encrypted file.",
 			"Unpack, decompress or decrypt it, and give the result.").adviseNothing().explainOnly(),
+		failure("backup_ambiguous", 3, "A folder has backups of two projects under one Goal id.",
+			"Give the file that you want, and use a folder for each project.").adviseNothing().explainOnly(),
 		failure("backup_unwritable", 7, "The drive or pipe that the backup goes to does not take it.", "Make it writable, or choose another destination.").adviseNothing(),
 		failure("backup_lacks_goal", 3, "The backup has no Goal of that id.", "Give one of the ids that the message lists.").adviseNothing().explainOnly(),
 		failure("backup_lacks_history", 3, "The backup lists the Goal but not its commits. LoopX does not back up a Goal in PostgreSQL.",
