@@ -346,7 +346,7 @@ func (r *restoreBatch) unrestoredGoalsError() error {
 	if len(left) == 0 {
 		return nil
 	}
-	return failure.Refuse(failure.KindRefused, "goals_blocked", "%s cannot be restored, first %s: %s",
+	return failure.Refuse(failure.KindRefused, "goals_blocked", "did not restore %s, first %s: %s",
 		human.Count(len(left), "Goal"), left[0].Goal, left[0].Sentence).
 		WithRemedy("run the Goal's own command in its project; if the Goal is no longer wanted, move its files away")
 }

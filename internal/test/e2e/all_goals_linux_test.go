@@ -75,7 +75,7 @@ func TestRestoreOfAllGoalsSkipsThoseThatHaveLeft(t *testing.T) {
 	m.failOverTo(m.workAfterDumpIn("g00"))
 
 	m.RunCLI("restore "+m.folder()+" --all --yes").
-		Want(t, 3, "1 done, 2 skipped", "skip: it was handed over", "1 Goal cannot be restored, first g02").
+		Want(t, 3, "1 done, 2 skipped", "skip: it was handed over", "did not restore 1 Goal, first g02").
 		WantAbsent(t, "after-accepting-a-loss")
 	m.Sh("rm " + m.folder() + "/g02-* " + m.fileOf("g02"))
 	m.RunCLI("restore "+m.folder()+" --all --yes").Want(t, 0, "skip: it was handed over")

@@ -292,7 +292,7 @@ assert delete_stopped_goal(**goal)["ok"]' && rm -r .loopx`
 	}
 	const restore = "loopx-migrate restore ~/backups --all --yes --handoff-mode soft_claim"
 
-	screen := owner.Shell(restore).Want(t, 0, "1 done, 4 skipped")
+	screen := owner.Shell(restore).Want(t, 3, "1 done, 4 skipped", "did not restore 4 Goals")
 
 	owner.Expect("cd cleaned && loopx todo list --goal-id cleaned", 0, "Begin")
 	for _, goal := range goals[:4] {
@@ -317,7 +317,8 @@ func TestGoalBesideAnUninstalledOneIsRestoredAfterAllRegistriesAreLost(t *testin
 		"loopx uninstall-project --goal-id gone --execute")
 	owner.Sh("loopx-migrate export --all --to backup:backups --yes && rm -r .loopx shop/.loopx/registry.json")
 
-	owner.Shell("loopx-migrate restore backups --all --yes").OK(t).WantAbsent(t, "uninstalled")
+	owner.Shell("loopx-migrate restore backups --all --yes").Want(t, 3, "Restored kept", "first gone").
+		WantAbsent(t, "uninstalled")
 
 	owner.Sh("cd shop && loopx todo add --goal-id kept --role agent --text Back")
 }
