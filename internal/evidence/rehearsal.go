@@ -217,7 +217,7 @@ type CheckVerdict struct {
 	// Total counts all differences; Differences lists the first of them.
 	Total       uint64              `json:"differences_total"`
 	Differences []parity.Difference `json:"differences,omitempty"`
-	// Accepted counts the differences that an entry of the operator's file covers.
+	// Accepted counts the differences that do not fail the rehearsal.
 	Accepted uint64   `json:"accepted,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
 	// Commands are the commands of LoopX that ran, and whose effects were judged. Version 2 has them in Notes.
