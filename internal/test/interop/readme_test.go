@@ -217,6 +217,9 @@ func TestREADMEOpening(t *testing.T) {
 		shown := string(state)
 		if loopx.Release(newest).ShortensStateFile() {
 			shown += o.loopx(installed.loopx, project, "--format=json", "todo", "list", "--include-archived")
+			if cut := regexp.MustCompile(`--todo-id (\w+)`).FindSubmatch(state); cut != nil { // a list cuts long texts
+				shown += o.loopx(installed.loopx, project, "--format=json", "todo", "list", "--todo-id", string(cut[1]))
+			}
 		}
 		if !strings.Contains(shown, kept) || !bytes.Contains(state, []byte("Go on")) {
 			t.Errorf("LoopX shows this of %s:\n%s", project, shown)
