@@ -242,7 +242,7 @@ func TestRestoreAll_Slow(t *testing.T) {
 	}
 	restore("", 3, `"make test"`, "restore, if confirmed", "Nothing was changed")
 	restore("--yes", 3, "Restored imp to SQLite", "1 unconfirmed", "--accept commands_in_backup")
-	restore("--yes --accept commands_in_backup --reason mine", 0, "Restored shop to SQLite",
+	restore("--yes --accept commands_in_backup --reason mine", 3, "Restored shop to SQLite", "did not restore 1 Goal",
 		"was at /dev/shm/rs/a/md. Then, to restore notes: loopx-migrate restore", "--loopx none --goal-id notes --confirm")
 	if err := os.Mkdir(filepath.Join(home, "md"), 0o700); err != nil {
 		t.Fatal(err)
