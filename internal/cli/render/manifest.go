@@ -98,67 +98,8 @@ func VerifiedSteps(m *manifest.Manifest) screen.Table {
 	return table
 }
 
-// Sides shows what the manifest records of the source and of the target.
-//
-// Deprecated: no screen has this table; the JSON of manifest show has its facts.
-func Sides(m *manifest.Manifest) screen.Table {
-	m = orientManifest(m)
-	table := screen.Table{Title: "stores", Head: []string{"side", "cursor", "transactions", "receipts", "logical digest", "identity"}}
-	for _, side := range []struct {
-		name  string
-		bound manifest.Binding
-	}{{"source", m.Source}, {"target", m.Target}} {
-		if side.bound.Cursor == 0 && side.bound.LogicalDigest.IsZero() { // the store was never read behind the fence
-			table.Add(side.name, "not recorded", "", "", "", string(side.bound.Identity))
-			continue
-		}
-		digest := ""
-		if !side.bound.LogicalDigest.IsZero() {
-			digest = side.bound.LogicalDigest.String()[:12]
-		}
-		table.Add(side.name, side.bound.Cursor.String(), fmt.Sprint(side.bound.Transactions),
-			fmt.Sprint(side.bound.Receipts), digest, string(side.bound.Identity))
-	}
-	return table
-}
-
-// Steps lists the steps in a manifest, with who ran each and when.
-//
-// Deprecated: no screen has this table; the JSON of manifest show has its facts.
-func Steps(m *manifest.Manifest) screen.Table {
-	table := screen.Table{Title: "steps", Head: []string{"#", "step", "operation", "principal", "phase", "finished", "digest"}}
-	for _, s := range m.Steps {
-		principal := s.Principal
-		if s.FinishedBy != "" {
-			principal += ", finished by " + s.FinishedBy
-		}
-		table.Add(fmt.Sprint(s.Seq), s.Command, s.OperationID, principal, string(s.Phase),
-			s.FinishedAt.Format(human.TimeLayout), s.Digest.String()[:12])
-	}
-	return table
-}
-
 // shortDigest abbreviates a digest to a prefix that is long enough to tell it from others.
 func shortDigest(digest string) string { return digest[:min(12, len(digest))] }
-
-// Consumers shows how far each consumer, a program that follows the Goal's commits, had read at the
-// freeze and at the promotion.
-//
-// Deprecated: no screen has this table; the JSON of manifest show has its facts.
-func Consumers(m *manifest.Manifest) screen.Table {
-	table := screen.Table{Title: "consumers", Head: []string{"consumer", "at", "read through cursor"}}
-	if m.Fence != nil {
-		for _, c := range m.Fence.Consumers {
-			table.Add(c.Name, "freeze", c.Cursor.String())
-		}
-	}
-	if m.Promotion != nil {
-		for _, c := range m.Promotion.Consumers {
-			table.Add(c.Name, "promotion", c.Cursor.String())
-		}
-	}
-	return table
-}
 
 // Accepted shows which holds were accepted, by whom and why.
 func Accepted(m *manifest.Manifest) screen.Table {

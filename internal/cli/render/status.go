@@ -3,10 +3,7 @@ package render
 import (
 	"fmt"
 
-	"github.com/loopx-project/loopx-migrate/authority"
 	"github.com/loopx-project/loopx-migrate/internal/cli/screen"
-	"github.com/loopx-project/loopx-migrate/internal/failure"
-	"github.com/loopx-project/loopx-migrate/internal/failure/hold"
 	"github.com/loopx-project/loopx-migrate/internal/goal/storeops"
 	"github.com/loopx-project/loopx-migrate/internal/status/health"
 	"github.com/loopx-project/loopx-migrate/internal/status/states"
@@ -17,16 +14,6 @@ type GoalStatus struct {
 	health.Status
 	Root   string // the runtime root
 	Folder string // the migration folder, relative to Root
-
-	// Deprecated: the remaining fields are not read. Their information is in Status.Health.
-	Back             storeops.Headroom
-	Committed, Shown authority.Cursor
-	Served, Missing  bool
-	Unknown          []string
-	Elsewhere        authority.Revision
-	Remarks          []hold.Hold
-	Running          string
-	Process          int
 }
 
 // StatusScreen builds the status screen. If the manifest is missing or unreadable, a note says where it
@@ -39,17 +26,6 @@ func (s GoalStatus) StatusScreen(goal string) StatusScreen {
 		n.Notes = append(n.Notes, "The manifest belongs in "+s.Folder+" under the runtime root.")
 	}
 	return n
-}
-
-// Outside returns the error with which status fails if work was written somewhere other than the
-// authority, and nil otherwise.
-//
-// Deprecated: use Health.Err.
-func (s GoalStatus) Outside() error {
-	if err := s.Health.Err(); err != nil && failure.AsRefusal(err).Reason == storeops.WorkOutside {
-		return err
-	}
-	return nil
 }
 
 // Facts returns the status for JSON output, as alternating names and values. The caller adds the

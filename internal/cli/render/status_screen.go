@@ -22,8 +22,6 @@ import (
 // can work, since when, what happened, and which store each next step would make the authority.
 type StatusScreen struct {
 	Notes []string // further remarks, one sentence each
-	// Deprecated: Unusable is not read; health.Health says whether the installed LoopX fits.
-	Unusable string
 
 	health    health.Health
 	state     string

@@ -82,7 +82,6 @@ func (pl planner) addDowntime(ctx context.Context, p *Plan) time.Duration {
 	p.fittingLimit = estimate.Limit
 	p.Summary.Downtime = estimate.Busy
 	p.Summary.QuietDowntime = estimate.Busy - estimate.Rewrite
-	p.Summary.Flushes = estimate.Flushes
 	if text := d.describeDowntimeRisk(estimate); text != "" {
 		p.Notes = append(p.Notes, Note{human.WarningLabel, text})
 	}

@@ -32,10 +32,6 @@ type Summary struct {
 	// Markdown files can use the archive that it wrote before the freeze.
 	Downtime      time.Duration `json:"-"`
 	QuietDowntime time.Duration `json:"-"`
-	// Flushes is how long the flushes during the downtime take on the Goal's disk, zero if that was not measured.
-	//
-	// Deprecated: Use Downtime, which includes them.
-	Flushes time.Duration `json:"-"`
 	// Supersedes names an earlier migration that cannot be rolled back after this one.
 	Supersedes string `json:"supersedes,omitempty"`
 	// EndsRollbackTo is the store that the rollback of that migration leads to. It is empty if prune has already
